@@ -123,6 +123,13 @@ func (c *Client) invokePull(ctx context.Context, n *node, r *call.Pull) (call.Cl
 			Partition: model.Partition(s.GetPartition()), From: model.Offset(s.GetFrom()), To: model.Offset(s.GetTo()),
 		})
 	}
+	out.Continuations = make([]call.Continuation, len(resp.GetContinuations()))
+	for i, k := range resp.GetContinuations() {
+		out.Continuations[i] = call.Continuation{
+			Partition: model.Partition(k.GetPartition()), Fence: model.Generation(k.GetFence()),
+			After: model.Offset(k.GetAfter()), Nack: k.GetNackSequence(),
+		}
+	}
 	for _, x := range resp.GetRanges() {
 		out.Delivery = x.GetDelivery()
 		views, err := checkedRun(x.GetRun())

@@ -160,6 +160,8 @@ type (
 		More bool
 		// Declined is the whole response to a pull with Ahead that was not served. Its sequence is unused.
 		Declined bool
+		// Continuations is set in ordered mode, from cluster version 6 on.
+		Continuations []Continuation
 	}
 	// PulledRange is what one partition gave.
 	PulledRange struct {

@@ -95,6 +95,8 @@ type Delivered struct {
 	Delivery   uint64 // shared: names what this pull was given; 0: nothing
 	Ranges     []Range
 	Skipped    []Range
+	// Continuations is set in ordered mode, from cluster version 6 on.
+	Continuations []Continuation
 }
 
 // AckCursors acknowledges up to, exclusively, an offset per partition, or single

@@ -449,7 +449,7 @@ func responses() []row {
 		{call: is[ReadResult](), kind: 4, since: v1, fields: readResultFields()},
 		{call: is[Located](), kind: 6, since: v1, fields: locatedFields()},
 		{call: is[Granted](), kind: 33, since: v1, fields: grantedFields()},
-		{call: is[Delivered](), kind: 35, since: v1},
+		{call: is[Delivered](), kind: 35, since: v1, fields: deliveredFields()},
 		{call: is[Acked](), kind: 37, since: v1},
 		{call: is[Moved](), kind: 39, since: v1},
 		{call: is[Description](), kind: 43, since: v1, fields: descriptionFields()},

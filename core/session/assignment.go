@@ -66,7 +66,7 @@ func (c *Consumer) assignOrdered(now model.Mono, a *call.Assignment) {
 		if wasSeeked := o.owned && p.Fence > c.heartbeat.report.Generation; wasSeeked {
 			c.beatNow = true // a handover would wait for the report
 		}
-		c.fenceTrack(now, t, p.Fence)
+		c.fencePartition(t, p.Fence)
 		o.owned = true
 		c.setHandover(now, t, p)
 	}
@@ -74,29 +74,24 @@ func (c *Consumer) assignOrdered(now model.Mono, a *call.Assignment) {
 		// The lease of the redelivery can be extended only if a heartbeat does not name a message beyond it.
 		t := c.track(expired.Partition)
 		if slices.ContainsFunc(t.handed, func(h handed) bool { return h.offset == expired.Offset }) {
-			c.dropRun(t)
-			c.restartAtCursor(t)
+			c.dropHeld(t)
 		}
 	}
 	for _, t := range c.order {
 		if isOwned[t.partition] {
 			continue
 		}
-		c.fenceTrack(now, t, a.Generation+1)
+		c.fencePartition(t, a.Generation+1)
 		if wasRegained := t.generation > a.Generation; !wasRegained {
 			c.lose(t.partition, a.Generation+1)
 		}
 	}
 }
 
-// fenceTrack drops what was delivered below a partition's fence.
-func (c *Consumer) fenceTrack(now model.Mono, t *track, fence model.Generation) {
+// fencePartition drops what was delivered below a partition's fence, and marks its handlers as stale.
+func (c *Consumer) fencePartition(t *track, fence model.Generation) {
 	c.raiseFence(t.partition, fence)
-	if fence > t.fence {
-		t.fence = fence
-		c.fenced(now, t, fence-1)
-		c.cancelEmptyAck()
-	}
+	c.fenceTrack(t, fence)
 }
 
 func (c *Consumer) setHandover(now model.Mono, t *track, p call.AssignedPartition) {
@@ -115,7 +110,7 @@ func (c *Consumer) setHandover(now model.Mono, t *track, p call.AssignedPartitio
 		c.FlushAcks(now)
 	case wasMoving: // the partition stays after all, and its skipped messages count as delivered
 		c.handlers.endHandover(o)
-		c.restartAtCursor(t)
+		c.restart = true
 	}
 	c.handlers.announce(o)
 }
@@ -184,7 +179,7 @@ func (c *Consumer) ackFenced(p model.Partition, g model.Generation) {
 	c.raiseFence(p, g+1)
 	c.beatNow = true
 	hasAssignments := c.handlers.generation != 0
-	if t := c.tracks[p]; t != nil && t.run == 0 && !hasAssignments {
+	if t := c.tracks[p]; t != nil && t.generation < t.fence && !hasAssignments {
 		c.lose(p, 0) // it is gained again with its next message
 	}
 }

@@ -95,9 +95,8 @@ type Delivery struct {
 	AppendTime model.Wall
 	Generation model.Generation // of the pull that delivered it
 	Lease      uint64           // mode shared: names this delivery
-	run        uint64
-	pull       uint64 // mode ordered: the number of the pull that delivered it
-	running    bool   // see Start
+	pull       uint64           // mode ordered: the number of the pull that delivered it
+	running    bool             // see Start
 }
 
 // Consumer is one member of a subscription.
@@ -121,8 +120,6 @@ type Consumer struct {
 	sequence  uint64     // of the pull under way or next, from 1
 	restart   bool       // the next pull is 1 again: from the cursors
 	strays    model.Mono // until then a pull given up may still reach a coordinator
-	doubt     bool       // one may have reached it: see arrive
-	givenUp   model.Mono // like strays, for pulls of this process alone
 	begun     bool       // Poll was called
 	ousted    bool       // the member is not this consumer's: nothing may keep its session alive, or end it
 	beat      task
@@ -150,8 +147,7 @@ type Consumer struct {
 
 	buffer  deliveryQueue
 	tracks  map[model.Partition]*track
-	order   []*track // tracks by partition
-	runs    uint64
+	order   []*track     // tracks by partition
 	held    int          // received and not processed: buffered or taken
 	unacked int          // processed since the last ack was made
 	ackDue  model.Mono   // Never: nothing to ack
@@ -164,6 +160,7 @@ type Consumer struct {
 	gaveUpAck bool // while leaving
 	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
 	firstPulledAt model.Mono
+	droppedAtPull uint64 // pulls at the last Drop
 	lastTrack     *track // spares most messages two lookups in tracks
 
 	heldBytes   int // of the messages that held counts
@@ -172,41 +169,35 @@ type Consumer struct {
 	messageBytes int
 }
 
-// track is what a consumer knows about one partition. A run is a stretch of
-// deliveries without a step back to another generation: after a seek back, or
-// when the partition was lost and comes again, a new one begins, and what is
-// processed of the old one no longer acks anything beyond what upTo says.
+// track is what a consumer knows about one partition in ordered mode. Each unacked message below received is in
+// handed, or below upTo.
 type track struct {
 	partition  model.Partition
-	run        uint64           // 0: nothing is expected to go on
-	received   model.Offset     // the next offset of the run
-	generation model.Generation // of the latest pull of the run
 	fence      model.Generation // pulls of generations below it delivered nothing that counts
-	// handed holds what was delivered in this run and is not yet ackable, in order.
+	received   model.Offset     // the end of what was accepted under this fence
+	generation model.Generation // of the latest pull that was accepted
+	// handed holds what was accepted and is not yet ackable, in order.
 	handed []handed
 
 	ackable    bool // upTo is to be acked, with ackedBy
 	upTo       model.Offset
-	generated  model.Generation // of the pull that delivered the message below upTo
+	generated  model.Generation // at which upTo was reached
 	processing int
 	isolated   bool // since a redelivery, each range has held one message
 
-	ackedAtPull uint64 // Consumer.pulls at the last response to an ack
+	deaf        int    // nacks queued or under way
+	nack        uint64 // the sequence of the last one, until a pull restarts
+	continuedBy uint64 // the number of the latest pull whose messages are accepted
 
-	deaf          int    // nacks queued or under way
-	nackedAttempt uint32 // of the last one's message
-	nackedAtPull  uint64 // Consumer.pulls at its response
-
-	// expectsRedelivery: a nack was answered, and the next new message should be the nacked one.
-	expectsRedelivery bool
-	awaitsRestart     bool // see restartAtCursor
+	// Only assumeContinuations reads these.
+	ackedAtPull   uint64 // Consumer.pulls when an ack last succeeded
+	awaitsRestart bool   // messages were dropped since the pulls last began at the cursors
 }
 
 type handed struct {
-	offset     model.Offset
-	generation model.Generation
-	pull       uint64
-	processed  bool
+	offset    model.Offset
+	pull      uint64
+	processed bool
 }
 
 // NewConsumer makes a consumer; its first Poll pulls.
@@ -321,7 +312,7 @@ func (c *Consumer) processedOrdered(now model.Mono, d *Delivery, watch *AckWatch
 func (c *Consumer) advance(now model.Mono, t *track) {
 	n := 0
 	for n < len(t.handed) && t.handed[n].processed {
-		t.upTo, t.generated, t.ackable = t.handed[n].offset+1, t.handed[n].generation, true
+		t.upTo, t.generated, t.ackable = t.handed[n].offset+1, t.generation, true
 		n++
 	}
 	if n == 0 {
@@ -350,9 +341,9 @@ func (c *Consumer) Drop() {
 		c.disclaim(func(place, *holding) bool { return true }) // others may have what comes before it
 	}
 	for _, t := range c.order {
-		c.dropRun(t)
-		c.restartAtCursor(t)
+		c.dropHeld(t)
 	}
+	c.droppedAtPull = c.pulls
 }
 
 // Leave acks what was processed, ends the session and makes the consumer Left.
@@ -379,7 +370,7 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	if !c.begun {
 		c.begun, c.lastBeat = true, now
 		if c.cfg.Member != "" && !c.cfg.MemberIsNew {
-			c.strays, c.doubt = now.Add(strayTime), true
+			c.expectStray(now)
 		}
 	}
 	if c.left || (c.fatal != nil && !c.leaving) {
@@ -396,10 +387,7 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	}
 	if c.pullReady() <= now {
 		if c.restart {
-			c.restart, c.sequence, c.overlap.size = false, 1, 0
-			for _, t := range c.order {
-				t.awaitsRestart, t.expectsRedelivery = false, false
-			}
+			c.restartPulls()
 		}
 		c.overlap.credit = c.credit()
 		c.pull.id = c.nextID()

@@ -28,6 +28,7 @@ type coordinator struct {
 	batchSize  int
 	overlaps   bool // reports backlogs, and serves pulls with Ahead
 	overlapped int
+	states     bool // what its responses continue, as from cluster version 6 on
 }
 
 type share struct {
@@ -35,11 +36,12 @@ type share struct {
 	cursor    model.Offset
 	position  model.Offset
 	fence     model.Generation
+	nack      uint64
 	processed map[model.Offset]model.Generation // the newest that delivered it
 }
 
 func newCoordinator(t fataler, sizes ...int) *coordinator {
-	c := &coordinator{t: t, generation: 1, batchSize: 3}
+	c := &coordinator{t: t, generation: 1, batchSize: 3, states: true}
 	for _, n := range sizes {
 		c.parts = append(c.parts, &share{messages: n, fence: 1, processed: map[model.Offset]model.Generation{}})
 	}
@@ -102,6 +104,12 @@ func (c *coordinator) pull(r *call.Pull) (*call.PullResult, *model.Error) {
 	room := int(r.MaxMessages)
 	for i, s := range c.parts {
 		from, to := s.position, min(s.position+model.Offset(room), model.Offset(s.messages))
+		if k := (call.Continuation{Partition: model.Partition(i), Fence: s.fence, Nack: s.nack}); c.states {
+			if from > s.cursor {
+				k.After = from
+			}
+			out.Continuations = append(out.Continuations, k)
+		}
 		if from == to {
 			continue
 		}
@@ -251,6 +259,7 @@ func TestConsumerUnderFaults(t *testing.T) {
 		co := newCoordinator(t, rapid.IntRange(0, 40).Draw(t, "p0"), rapid.IntRange(0, 40).Draw(t, "p1"), 7)
 		co.batchSize = rapid.IntRange(1, 5).Draw(t, "batch")
 		co.overlaps = rapid.Bool().Draw(t, "overlaps")
+		co.states = rapid.Bool().Draw(t, "states")
 		cfg := ConsumerConfig{
 			MaxMessages: uint32(rapid.IntRange(1, 10).Draw(t, "max")), MaxBuffered: rapid.IntRange(1, 15).Draw(t, "buffered"),
 			AckInterval: time.Duration(rapid.IntRange(-1, 50).Draw(t, "ack")) * time.Millisecond,

@@ -125,9 +125,7 @@ func (c *Consumer) dropRefusedRuns() {
 		return
 	}
 	for _, named := range c.heartbeat.offsets {
-		t := c.tracks[named.Partition]
-		c.dropRun(t)
-		c.restartAtCursor(t)
+		c.dropHeld(c.tracks[named.Partition])
 	}
 }
 

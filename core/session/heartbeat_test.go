@@ -131,38 +131,3 @@ func TestADelayedKeyOrderedResponseWaitsForAHeartbeat(t *testing.T) {
 		t.Fatalf("admission %d after a heartbeat has named it", got)
 	}
 }
-
-func TestARefusedAckLeavesNoGapInAPartition(t *testing.T) {
-	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, Handover: true})
-	now := model.Mono(time.Hour)
-	for i, g := range []model.Generation{2, 3} {
-		pull, _ := polled[*call.Pull](t, c, now)
-		ranges := []call.PulledRange{handful(model.Offset(5 * i))}
-		c.Done(now, pull, &call.PullResult{Member: "a", Generation: g, Ranges: ranges}, nil)
-	}
-	c.Processed(now, c.Take(1)[0])
-	ack, _ := polled[*call.Ack](t, c, now.Add(time.Second))
-	c.Done(now, ack, nil, model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "a seek in generation 4"))
-	if c.Buffered() != 0 {
-		t.Fatalf("%d messages are left behind the dropped ones", c.Buffered())
-	}
-}
-
-func TestAResponseFromBeforeANackIsNoRedelivery(t *testing.T) {
-	for attempt, want := range map[uint32]int{1: 0, 2: 5} {
-		c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, Handover: true})
-		now := model.Mono(time.Hour)
-		response := &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}
-		pull, _ := polled[*call.Pull](t, c, now)
-		c.Done(now, pull, response, nil)
-		pull, _ = polled[*call.Pull](t, c, now)
-		c.Nack(now, c.Take(1)[0], 0)
-		nack, _ := polled[*call.Nack](t, c, now)
-		c.Done(now, nack, &call.Empty{}, nil)
-		response.Ranges[0].Attempt = attempt
-		c.Done(now, pull, response, nil)
-		if c.Buffered() != want {
-			t.Errorf("attempt %d: %d messages are taken in; want %d", attempt, c.Buffered(), want)
-		}
-	}
-}

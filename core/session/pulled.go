@@ -46,10 +46,6 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		// The coordinator has a session again. Handlers wait for a heartbeat while their leases run out.
 		c.beat.endBackoff(now)
 		c.noteGeneration(r.Generation)
-		if c.doubt && len(r.Ranges) == 0 && c.sequence > 1 {
-			// Nothing more to come, or given out to a pull that was given up.
-			c.restart, c.doubt = true, now < c.strays
-		}
 		c.sequence++
 		c.noteBacklog(now, r)
 		c.pace(now, c.held == held) // while a nack is under way answers may bring what is not heard
@@ -83,12 +79,8 @@ func (c *Consumer) checkSubscription(r *decodedPull) *model.Error {
 
 // expectStray notes that a pull with an unknown outcome may still reach a coordinator.
 func (c *Consumer) expectStray(now model.Mono) {
-	c.strays, c.doubt = now.Add(strayTime), true
-	c.givenUp = c.strays
+	c.strays = now.Add(strayTime)
 }
-
-// strayTime is how long a request that was given up may still be on its way.
-const strayTime = time.Minute
 
 // arrivalTime is how long a pull is given to reach the coordinator before it is
 // given up for a leave: one that arrives after the leave joins again, and holds

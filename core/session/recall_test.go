@@ -133,7 +133,8 @@ func TestWhatWasDealtBeforeANackOrASeek(t *testing.T) {
 	now := model.Mono(time.Hour)
 	gave := func(g model.Generation, from model.Offset) []Delivery {
 		c.Poll(now) // a pull is under way, if it was not
-		r := &call.PullResult{Member: "a", Generation: g, Ranges: []call.PulledRange{handful(from)}}
+		r := &call.PullResult{Member: "a", Generation: g, Ranges: []call.PulledRange{handful(from)},
+			Continuations: []call.Continuation{{Fence: g, Nack: c.nackings}}}
 		c.Done(now, c.pull.id, r, nil)
 		return c.Take(0)
 	}

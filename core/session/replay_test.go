@@ -72,6 +72,7 @@ func (r *replayRig) nack(nack *call.Nack) (call.ClientResult, *model.Error) {
 		if nack.Generation < part.fence {
 			return nil, errFenced
 		}
+		part.nack = nack.Sequence
 		if at.Offset >= part.cursor {
 			r.takeBack(at)
 		}
@@ -194,6 +195,7 @@ func TestNoAckPassesAnUnprocessedMessage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const messages = 16
 		co := newCoordinator(t, messages, rapid.IntRange(0, messages).Draw(t, "second partition"))
+		co.states = rapid.Bool().Draw(t, "states")
 		co.overlaps = rapid.Bool().Draw(t, "overlaps")
 		r := newReplayRig(co, ConsumerConfig{
 			// For its first minute, a member with a fixed name expects pulls of an earlier process.

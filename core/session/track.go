@@ -64,13 +64,15 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 	if c.crossed(ranges) {
 		return true, nil
 	}
-	if c.cfg.Shared {
-		c.displace(r.Delivery, ranges)
-	}
 	c.pulledBytes = decoded.bytes
 	c.noteMessageSizes(decoded)
-	for i := range ranges {
-		c.arrive(now, r, &r.Ranges[i], ranges[i])
+	if c.cfg.Shared {
+		c.displace(r.Delivery, ranges)
+		for _, ds := range ranges {
+			c.arriveShared(r, ds)
+		}
+	} else {
+		c.receiveOrdered(now, decoded)
 	}
 	// What was skipped is told until the next pull confirms it: an answer is
 	// received once per sequence, so it is noted once.
@@ -96,97 +98,6 @@ func appendDeliveries(out []Delivery, r *call.PulledRange, v batch.View, message
 		})
 	}
 	return out
-}
-
-// arrive files one range under its partition.
-//
-//   - It goes on where the run is, or beyond: the run goes on, whatever the
-//     generation. What lies between was acked ahead or skipped; if it was a seek,
-//     the ack of what is still held here will say so.
-//   - It steps back within one generation: no seek and no change of owner came
-//     between, so the coordinator has forgotten what it had given out, at a
-//     failover, or its patience ended. What was received before is still here,
-//     buffered, taken or processed, and is not taken in twice.
-//   - It steps back to another generation: a new run begins at its start; what is
-//     still buffered of the old one goes, for it comes again if it is to come.
-//
-// The first pull of a session begins at the cursor. Any other may begin beyond
-// it without this consumer having seen what lies before: when a pull that was
-// given up reaches a new coordinator late, the next one confirms its answer.
-// While such a pull may be about, a place that cannot be explained is not
-// accepted, and the consumer asks from the cursors on. If it gave up a pull itself, a
-// new generation explains nothing, not even where the run goes on: after a seek back
-// that pull may have been given just what comes again.
-func (c *Consumer) arrive(now model.Mono, p *call.PullResult, r *call.PulledRange, ds []Delivery) {
-	if c.cfg.Shared {
-		c.arriveShared(p, ds)
-		return
-	}
-	t, generation := c.track(r.Partition), p.Generation
-	if !c.hears(t, r) {
-		return
-	}
-	surprise := t.run == 0 || r.From > t.received && !skippedTo(p.Skipped, r) ||
-		generation != t.generation && (r.From < t.received || now < c.givenUp)
-	switch {
-	case generation < t.fence:
-		return // it was under way when an ack of its generation was refused
-	case surprise && c.sequence > 1 && now < c.strays:
-		c.restartAtCursor(t)
-		return
-	case t.run != 0 && r.From >= t.received:
-	case t.run != 0 && generation == t.generation:
-		at := slices.IndexFunc(ds, func(d Delivery) bool { return d.Offset >= t.received })
-		if at < 0 {
-			return
-		}
-		ds = ds[at:]
-	case len(t.handed) > 0 && t.handed[0].offset < r.From:
-		// A new run would drop unprocessed messages below its start. That is right after a seek, but the
-		// generation also rises for other partitions, and this range may only continue a repetition.
-		c.dropRun(t)
-		c.restartAtCursor(t)
-		return
-	case c.cfg.Handover && r.From < t.upTo && (t.ackable || c.pulling <= t.ackedAtPull):
-		// Unless a seek has fenced it, the earlier ack would end this repetition halfway, and leave keys at old values.
-		c.dropRun(t)
-		c.restartAtCursor(t)
-		c.FlushAcks(now)
-		return
-	default:
-		c.dropRun(t)
-		c.runs++
-		t.run, t.received = c.runs, r.From
-	}
-	if c.cfg.Handover {
-		c.gain(t.partition)
-	}
-	t.generation = generation
-	t.expectsRedelivery = false
-	t.isolated = len(ds) == 1 && (t.isolated || r.Attempt > 1)
-	t.received = max(t.received, r.To)
-	t.handed = slices.Grow(t.handed, len(ds))
-	for i := range ds {
-		d := &ds[i]
-		d.run, d.pull = t.run, c.pulling
-		c.hold(d)
-		t.received = max(t.received, d.Offset+1)
-		t.handed = append(t.handed, handed{offset: d.Offset, generation: generation, pull: d.pull})
-	}
-	c.buffer.push(ds)
-}
-
-// restartAtCursor must follow whenever the consumer discards messages that the coordinator counts as
-// delivered. Acks are cumulative, so the ack of any later message would cover the discarded ones. The
-// partition therefore accepts nothing, from this response or one in flight, until a pull starts at the cursors.
-func (c *Consumer) restartAtCursor(t *track) {
-	t.awaitsRestart = true
-	c.restart = true
-}
-
-// skippedTo says whether the broker told that all before the range is lost.
-func skippedTo(skipped []call.Range, r *call.PulledRange) bool {
-	return slices.ContainsFunc(skipped, func(s call.Range) bool { return s.Partition == r.Partition && s.To == r.From })
 }
 
 // findTrack returns nil for a partition that has delivered nothing.
@@ -220,42 +131,10 @@ func (t *track) open(d *Delivery) int {
 			return cmp.Compare(h.offset, o)
 		})
 	}
-	if !ok || t.run != d.run || t.handed[i].pull != d.pull || t.handed[i].processed {
+	if !ok || t.handed[i].pull != d.pull || t.handed[i].processed {
 		return -1
 	}
 	return i
-}
-
-// dropRun ends a partition's run: what is buffered goes, what is taken counts
-// as held until processed, but acks nothing any more.
-func (c *Consumer) dropRun(t *track) {
-	if t.run == 0 {
-		return
-	}
-	c.dropBuffered(t, func(*Delivery) bool { return true })
-	t.run, t.received, t.handed = 0, 0, nil
-	c.recalls++
-}
-
-func (c *Consumer) dropBuffered(t *track, which func(*Delivery) bool) {
-	c.dropFromBuffer(func(d *Delivery) bool { return d.Partition == t.partition && which(d) })
-}
-
-// fenced drops what pulls of this generation and older ones delivered of a
-// partition: a seek or another owner came after them. What a newer pull
-// delivered stays.
-func (c *Consumer) fenced(now model.Mono, t *track, generation model.Generation) {
-	if t.ackable && t.generated <= generation {
-		t.ackable = false
-	}
-	if t.generation <= generation {
-		c.dropRun(t)
-		return
-	}
-	c.dropBuffered(t, func(d *Delivery) bool { return d.Generation <= generation })
-	t.handed = slices.DeleteFunc(t.handed, func(h handed) bool { return h.generation <= generation })
-	c.recalls++
-	c.advance(now, t)
 }
 
 // acking is one partition's share of the ack under way.
@@ -316,7 +195,7 @@ func (c *Consumer) acked(now model.Mono, result call.ClientResult, err *model.Er
 		if bad == nil {
 			bad = partitionResult(r, a.track.partition)
 		}
-		if c.ackedOne(now, a, bad) {
+		if c.ackedOne(a, bad) {
 			again, why = true, bad
 		} else {
 			c.resolveWatches(a, bad)
@@ -349,28 +228,22 @@ func partitionResult(r *call.AckCallResult, n model.Partition) *model.Error {
 }
 
 // ackedOne notes one partition's result and says whether to ack it again.
-func (c *Consumer) ackedOne(now model.Mono, a *acking, err *model.Error) (again bool) {
+func (c *Consumer) ackedOne(a *acking, err *model.Error) (again bool) {
 	t := a.track
 	switch {
 	case err == nil || c.givesUpAck():
+		t.ackedAtPull = c.pulls
 	case judge(err) != final:
 		return true
 	case err.Reason == model.ReasonFenced:
-		t.fence = max(t.fence, a.generation+1)
-		dropsEarlier := len(t.handed) > 0 && t.handed[0].generation <= a.generation
-		c.fenced(now, t, a.generation)
-		if c.cfg.Handover && dropsEarlier && len(t.handed) > 0 {
-			// The real fence may be higher, and the rest would then follow a gap.
-			c.dropRun(t)
-			c.restartAtCursor(t)
-		}
+		c.fenceTrack(t, a.generation+1)
 		c.ackFenced(t.partition, a.generation)
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.
-		c.fenced(now, t, t.generation)
-		c.restartAtCursor(t)
+		c.resetTrack(t)
+		t.awaitsRestart = true
+		c.restart = true
 	}
-	t.ackedAtPull = c.pulls
 	if t.upTo == a.upTo && t.generated == a.generation {
 		t.ackable = false
 	}

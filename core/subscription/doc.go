@@ -28,7 +28,7 @@
 //
 // It leaves the rest to the interface in delivery.go. Ordered mode implements it in:
 //
-//	ordered.go         grants and deliveries
+//	ordered.go         grants and deliveries; continuation.go  what a delivery continues
 //	ordered_lease.go   limits, deadlines, nacks and extensions; repeat.go  repeated nacks
 //	allowance.go       how many messages a member and each of its partitions may get
 //	ordered_assign.go  who should own which partition, and how often that may change

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -19,6 +20,7 @@ type orderedDelivery struct {
 	partitions []partitionMemory
 	owned      map[model.MemberID][]model.Partition // ascending; as of ownedAt
 	ownedAt    model.Generation
+	responses  uint64 // numbers the calls of continuations
 
 	revoking   bool       // some partition is being taken from its owner
 	inheriting bool       // some partition may not be reassigned yet
@@ -39,6 +41,8 @@ type run struct {
 	sequence uint64 // of the open pull; 0: none
 	recorded bool   // its answer is
 	ranges   []recordedRange
+	// confirmed has the ranges of the pull before it.
+	confirmed []recordedRange
 }
 
 // recordedRange is valid while the partition's fence is the same.
@@ -72,6 +76,7 @@ type partitionMemory struct {
 	reportedEnd model.Offset // of what the owner held at its last report
 
 	deliveredAt model.Mono // of the latest delivery
+	listedIn    uint64     // the last response that has a continuation for it
 
 	skipped bool       // skip is to be told
 	skip    call.Range // [From, To) lay below the log's start
@@ -227,6 +232,7 @@ const manyMessages = 1000
 // known, as after a failover: from the cursors.
 func (d *orderedDelivery) turnRun(s *orderedSession, req *call.Grant) (replay bool, err *model.Error) {
 	sequence, r := req.PullSequence, &s.run
+	var confirmed []recordedRange
 	switch {
 	case sequence == 0:
 		return false, nil
@@ -240,6 +246,7 @@ func (d *orderedDelivery) turnRun(s *orderedSession, req *call.Grant) (replay bo
 			d.at(p).position = 0
 		}
 	case sequence == r.sequence+1:
+		confirmed = r.ranges
 		for _, rec := range r.ranges {
 			if rec.valid(d.st, req.Member) {
 				mem := d.at(rec.Partition)
@@ -251,7 +258,7 @@ func (d *orderedDelivery) turnRun(s *orderedSession, req *call.Grant) (replay bo
 			"is %d; expected %d (the last one, again), %d (the next) or 1 (begin anew at the cursor)",
 			sequence, r.sequence, r.sequence+1)
 	}
-	*r = run{sequence: sequence}
+	*r = run{sequence: sequence, confirmed: confirmed}
 	return false, nil
 }
 
@@ -383,6 +390,9 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 	if err != nil {
 		d.m.finish(h, w, nil, err)
 		return
+	}
+	if compat.Active(h.Catalog()) >= compat.V6 {
+		resp.Continuations = d.continuations(req.Member, resp.Ranges)
 	}
 	skipping := d.mayHaveSkips(req.Member)
 	resp.Skipped = d.skips(skipping)

@@ -47,6 +47,10 @@ func Recover(m *Machine, given group.Host, manifest []byte, recoveries uint64) e
 		for p := range sub.partitions {
 			// Lost dead letters have used later sequences, so their topic would take new ones for repetitions.
 			sub.partitions[p].letters = letters{}
+			if !sub.shared() {
+				// The cursor may have fallen. Without a fence, a consumer would take its messages for repetitions.
+				sub.partitions[p].fence = sub.generation
+			}
 		}
 	}
 	consumergroup.Recover(m.groups, saved.Groups, h.Wall(), h.Catalog().Version())

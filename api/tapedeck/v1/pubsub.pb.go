@@ -1158,7 +1158,10 @@ type PullResponse struct {
 	// raw_batches, in ordered mode.
 	More *bool `protobuf:"varint,8,opt,name=more,proto3,oneof" json:"more,omitempty"`
 	// A pull with ahead was not served. Repeat its sequence without ahead.
-	Declined      *bool `protobuf:"varint,9,opt,name=declined,proto3,oneof" json:"declined,omitempty"`
+	Declined *bool `protobuf:"varint,9,opt,name=declined,proto3,oneof" json:"declined,omitempty"`
+	// What this response continues, in ordered mode and from cluster version 6 on. There is one
+	// for each partition with messages, and there can be some for others.
+	Continuations []*Continuation `protobuf:"bytes,10,rep,name=continuations,proto3" json:"continuations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1256,6 +1259,89 @@ func (x *PullResponse) GetDeclined() bool {
 	return false
 }
 
+func (x *PullResponse) GetContinuations() []*Continuation {
+	if x != nil {
+		return x.Continuations
+	}
+	return nil
+}
+
+// Continuation lets a consumer that uses pull_sequence recognize a stale response. If after is
+// above the end of the messages that it has received under this fence, it has missed some, and
+// must pull again with pull_sequence 1.
+type Continuation struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Partition uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The generation of the partition's last seek or change of owner. Earlier deliveries no longer
+	// count.
+	Fence uint64 `protobuf:"varint,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	// The end of the unacknowledged messages that were delivered before this response, or 0.
+	After uint64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
+	// The nack_sequence of the member's last nack in this partition, or 0. A later nack may have
+	// taken back this response's messages.
+	NackSequence  uint64 `protobuf:"varint,4,opt,name=nack_sequence,json=nackSequence,proto3" json:"nack_sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Continuation) Reset() {
+	*x = Continuation{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Continuation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Continuation) ProtoMessage() {}
+
+func (x *Continuation) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Continuation.ProtoReflect.Descriptor instead.
+func (*Continuation) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Continuation) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Continuation) GetFence() uint64 {
+	if x != nil {
+		return x.Fence
+	}
+	return 0
+}
+
+func (x *Continuation) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *Continuation) GetNackSequence() uint64 {
+	if x != nil {
+		return x.NackSequence
+	}
+	return 0
+}
+
 // PulledMessage is a message delivered to a member.
 type PulledMessage struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1278,7 +1364,7 @@ type PulledMessage struct {
 
 func (x *PulledMessage) Reset() {
 	*x = PulledMessage{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1376,7 @@ func (x *PulledMessage) String() string {
 func (*PulledMessage) ProtoMessage() {}
 
 func (x *PulledMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1389,7 @@ func (x *PulledMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PulledMessage.ProtoReflect.Descriptor instead.
 func (*PulledMessage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PulledMessage) GetPartition() uint32 {
@@ -1388,7 +1474,7 @@ type SkippedRange struct {
 
 func (x *SkippedRange) Reset() {
 	*x = SkippedRange{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1486,7 @@ func (x *SkippedRange) String() string {
 func (*SkippedRange) ProtoMessage() {}
 
 func (x *SkippedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1499,7 @@ func (x *SkippedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedRange.ProtoReflect.Descriptor instead.
 func (*SkippedRange) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SkippedRange) GetPartition() uint32 {
@@ -1464,7 +1550,7 @@ type StreamPullRequest struct {
 
 func (x *StreamPullRequest) Reset() {
 	*x = StreamPullRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1562,7 @@ func (x *StreamPullRequest) String() string {
 func (*StreamPullRequest) ProtoMessage() {}
 
 func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1575,7 @@ func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamPullRequest.ProtoReflect.Descriptor instead.
 func (*StreamPullRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StreamPullRequest) GetSubscription() string {
@@ -1583,7 +1669,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1681,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1694,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1657,7 +1743,7 @@ type AckUpTo struct {
 
 func (x *AckUpTo) Reset() {
 	*x = AckUpTo{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1755,7 @@ func (x *AckUpTo) String() string {
 func (*AckUpTo) ProtoMessage() {}
 
 func (x *AckUpTo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1768,7 @@ func (x *AckUpTo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckUpTo.ProtoReflect.Descriptor instead.
 func (*AckUpTo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AckUpTo) GetPartition() uint32 {
@@ -1715,7 +1801,7 @@ type AckOffsets struct {
 
 func (x *AckOffsets) Reset() {
 	*x = AckOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1813,7 @@ func (x *AckOffsets) String() string {
 func (*AckOffsets) ProtoMessage() {}
 
 func (x *AckOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1826,7 @@ func (x *AckOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckOffsets.ProtoReflect.Descriptor instead.
 func (*AckOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AckOffsets) GetPartition() uint32 {
@@ -1774,7 +1860,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1872,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1885,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AckResponse) GetResults() []*AckResult {
@@ -1822,7 +1908,7 @@ type AckResult struct {
 
 func (x *AckResult) Reset() {
 	*x = AckResult{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1920,7 @@ func (x *AckResult) String() string {
 func (*AckResult) ProtoMessage() {}
 
 func (x *AckResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1933,7 @@ func (x *AckResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResult.ProtoReflect.Descriptor instead.
 func (*AckResult) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AckResult) GetPartition() uint32 {
@@ -1884,7 +1970,7 @@ type DeliveredOffsets struct {
 
 func (x *DeliveredOffsets) Reset() {
 	*x = DeliveredOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1982,7 @@ func (x *DeliveredOffsets) String() string {
 func (*DeliveredOffsets) ProtoMessage() {}
 
 func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1995,7 @@ func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveredOffsets.ProtoReflect.Descriptor instead.
 func (*DeliveredOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeliveredOffsets) GetPartition() uint32 {
@@ -1958,7 +2044,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2056,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2069,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -2050,7 +2136,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2148,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2161,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
 }
 
 type ExtendLeaseRequest struct {
@@ -2096,7 +2182,7 @@ type ExtendLeaseRequest struct {
 
 func (x *ExtendLeaseRequest) Reset() {
 	*x = ExtendLeaseRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2194,7 @@ func (x *ExtendLeaseRequest) String() string {
 func (*ExtendLeaseRequest) ProtoMessage() {}
 
 func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2207,7 @@ func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExtendLeaseRequest) GetSubscription() string {
@@ -2181,7 +2267,7 @@ type MemberReport struct {
 
 func (x *MemberReport) Reset() {
 	*x = MemberReport{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2279,7 @@ func (x *MemberReport) String() string {
 func (*MemberReport) ProtoMessage() {}
 
 func (x *MemberReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2292,7 @@ func (x *MemberReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
 func (*MemberReport) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MemberReport) GetGeneration() uint64 {
@@ -2240,7 +2326,7 @@ type ExtendLeaseResponse struct {
 
 func (x *ExtendLeaseResponse) Reset() {
 	*x = ExtendLeaseResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2338,7 @@ func (x *ExtendLeaseResponse) String() string {
 func (*ExtendLeaseResponse) ProtoMessage() {}
 
 func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2351,7 @@ func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExtendLeaseResponse) GetAssignment() *Assignment {
@@ -2296,7 +2382,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2394,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2407,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Assignment) GetGeneration() uint64 {
@@ -2376,7 +2462,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2474,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2487,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AssignedPartition) GetPartition() uint32 {
@@ -2452,7 +2538,7 @@ type SeekRequest struct {
 
 func (x *SeekRequest) Reset() {
 	*x = SeekRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2550,7 @@ func (x *SeekRequest) String() string {
 func (*SeekRequest) ProtoMessage() {}
 
 func (x *SeekRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2563,7 @@ func (x *SeekRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekRequest.ProtoReflect.Descriptor instead.
 func (*SeekRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SeekRequest) GetSubscription() string {
@@ -2609,7 +2695,7 @@ type SeekOffsets struct {
 
 func (x *SeekOffsets) Reset() {
 	*x = SeekOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2707,7 @@ func (x *SeekOffsets) String() string {
 func (*SeekOffsets) ProtoMessage() {}
 
 func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2720,7 @@ func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffsets.ProtoReflect.Descriptor instead.
 func (*SeekOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SeekOffsets) GetOffsets() []*SeekOffset {
@@ -2655,7 +2741,7 @@ type SeekOffset struct {
 
 func (x *SeekOffset) Reset() {
 	*x = SeekOffset{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2753,7 @@ func (x *SeekOffset) String() string {
 func (*SeekOffset) ProtoMessage() {}
 
 func (x *SeekOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2766,7 @@ func (x *SeekOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffset.ProtoReflect.Descriptor instead.
 func (*SeekOffset) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SeekOffset) GetPartition() uint32 {
@@ -2707,7 +2793,7 @@ type SeekResponse struct {
 
 func (x *SeekResponse) Reset() {
 	*x = SeekResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2805,7 @@ func (x *SeekResponse) String() string {
 func (*SeekResponse) ProtoMessage() {}
 
 func (x *SeekResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2818,7 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SeekResponse) GetGeneration() uint64 {
@@ -2759,7 +2845,7 @@ type LeaveSubscriptionRequest struct {
 
 func (x *LeaveSubscriptionRequest) Reset() {
 	*x = LeaveSubscriptionRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2857,7 @@ func (x *LeaveSubscriptionRequest) String() string {
 func (*LeaveSubscriptionRequest) ProtoMessage() {}
 
 func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2870,7 @@ func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LeaveSubscriptionRequest) GetSubscription() string {
@@ -2809,7 +2895,7 @@ type LeaveSubscriptionResponse struct {
 
 func (x *LeaveSubscriptionResponse) Reset() {
 	*x = LeaveSubscriptionResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2821,7 +2907,7 @@ func (x *LeaveSubscriptionResponse) String() string {
 func (*LeaveSubscriptionResponse) ProtoMessage() {}
 
 func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2834,7 +2920,7 @@ func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
 }
 
 type OpenProducerRequest struct {
@@ -2852,7 +2938,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2864,7 +2950,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2877,7 +2963,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OpenProducerRequest) GetName() string {
@@ -2918,7 +3004,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +3016,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +3029,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OpenProducerResponse) GetId() uint64 {
@@ -3077,7 +3163,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\fflow_control\x18\r \x01(\v2\x18.tapedeck.v1.FlowControlR\vflowControl\"G\n" +
 	"\vFlowControl\x12\x16\n" +
 	"\x06buffer\x18\x01 \x01(\rR\x06buffer\x12 \n" +
-	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x98\x03\n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\xd9\x03\n" +
 	"\fPullResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1e\n" +
 	"\n" +
@@ -3089,10 +3175,17 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\rpull_sequence\x18\x06 \x01(\x04R\fpullSequence\x12*\n" +
 	"\x0enearer_address\x18\a \x01(\tH\x00R\rnearerAddress\x88\x01\x01\x12\x17\n" +
 	"\x04more\x18\b \x01(\bH\x01R\x04more\x88\x01\x01\x12\x1f\n" +
-	"\bdeclined\x18\t \x01(\bH\x02R\bdeclined\x88\x01\x01B\x11\n" +
+	"\bdeclined\x18\t \x01(\bH\x02R\bdeclined\x88\x01\x01\x12?\n" +
+	"\rcontinuations\x18\n" +
+	" \x03(\v2\x19.tapedeck.v1.ContinuationR\rcontinuationsB\x11\n" +
 	"\x0f_nearer_addressB\a\n" +
 	"\x05_moreB\v\n" +
-	"\t_declined\"\xdb\x03\n" +
+	"\t_declined\"}\n" +
+	"\fContinuation\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\x04R\x05after\x12#\n" +
+	"\rnack_sequence\x18\x04 \x01(\x04R\fnackSequence\"\xdb\x03\n" +
 	"\rPulledMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1a\n" +
@@ -3275,7 +3368,7 @@ func file_tapedeck_v1_pubsub_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_pubsub_proto_rawDescData
 }
 
-var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*Message)(nil),                   // 0: tapedeck.v1.Message
 	(*Producer)(nil),                  // 1: tapedeck.v1.Producer
@@ -3291,112 +3384,114 @@ var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*PullRequest)(nil),               // 11: tapedeck.v1.PullRequest
 	(*FlowControl)(nil),               // 12: tapedeck.v1.FlowControl
 	(*PullResponse)(nil),              // 13: tapedeck.v1.PullResponse
-	(*PulledMessage)(nil),             // 14: tapedeck.v1.PulledMessage
-	(*SkippedRange)(nil),              // 15: tapedeck.v1.SkippedRange
-	(*StreamPullRequest)(nil),         // 16: tapedeck.v1.StreamPullRequest
-	(*AckRequest)(nil),                // 17: tapedeck.v1.AckRequest
-	(*AckUpTo)(nil),                   // 18: tapedeck.v1.AckUpTo
-	(*AckOffsets)(nil),                // 19: tapedeck.v1.AckOffsets
-	(*AckResponse)(nil),               // 20: tapedeck.v1.AckResponse
-	(*AckResult)(nil),                 // 21: tapedeck.v1.AckResult
-	(*DeliveredOffsets)(nil),          // 22: tapedeck.v1.DeliveredOffsets
-	(*NackRequest)(nil),               // 23: tapedeck.v1.NackRequest
-	(*NackResponse)(nil),              // 24: tapedeck.v1.NackResponse
-	(*ExtendLeaseRequest)(nil),        // 25: tapedeck.v1.ExtendLeaseRequest
-	(*MemberReport)(nil),              // 26: tapedeck.v1.MemberReport
-	(*ExtendLeaseResponse)(nil),       // 27: tapedeck.v1.ExtendLeaseResponse
-	(*Assignment)(nil),                // 28: tapedeck.v1.Assignment
-	(*AssignedPartition)(nil),         // 29: tapedeck.v1.AssignedPartition
-	(*SeekRequest)(nil),               // 30: tapedeck.v1.SeekRequest
-	(*SeekOffsets)(nil),               // 31: tapedeck.v1.SeekOffsets
-	(*SeekOffset)(nil),                // 32: tapedeck.v1.SeekOffset
-	(*SeekResponse)(nil),              // 33: tapedeck.v1.SeekResponse
-	(*LeaveSubscriptionRequest)(nil),  // 34: tapedeck.v1.LeaveSubscriptionRequest
-	(*LeaveSubscriptionResponse)(nil), // 35: tapedeck.v1.LeaveSubscriptionResponse
-	(*OpenProducerRequest)(nil),       // 36: tapedeck.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),      // 37: tapedeck.v1.OpenProducerResponse
-	nil,                               // 38: tapedeck.v1.Message.AttributesEntry
-	nil,                               // 39: tapedeck.v1.FetchedMessage.AttributesEntry
-	nil,                               // 40: tapedeck.v1.PulledMessage.AttributesEntry
-	(*timestamppb.Timestamp)(nil),     // 41: google.protobuf.Timestamp
-	(*status.Status)(nil),             // 42: google.rpc.Status
-	(*durationpb.Duration)(nil),       // 43: google.protobuf.Duration
-	(*emptypb.Empty)(nil),             // 44: google.protobuf.Empty
-	(*SeekCursor)(nil),                // 45: tapedeck.v1.SeekCursor
+	(*Continuation)(nil),              // 14: tapedeck.v1.Continuation
+	(*PulledMessage)(nil),             // 15: tapedeck.v1.PulledMessage
+	(*SkippedRange)(nil),              // 16: tapedeck.v1.SkippedRange
+	(*StreamPullRequest)(nil),         // 17: tapedeck.v1.StreamPullRequest
+	(*AckRequest)(nil),                // 18: tapedeck.v1.AckRequest
+	(*AckUpTo)(nil),                   // 19: tapedeck.v1.AckUpTo
+	(*AckOffsets)(nil),                // 20: tapedeck.v1.AckOffsets
+	(*AckResponse)(nil),               // 21: tapedeck.v1.AckResponse
+	(*AckResult)(nil),                 // 22: tapedeck.v1.AckResult
+	(*DeliveredOffsets)(nil),          // 23: tapedeck.v1.DeliveredOffsets
+	(*NackRequest)(nil),               // 24: tapedeck.v1.NackRequest
+	(*NackResponse)(nil),              // 25: tapedeck.v1.NackResponse
+	(*ExtendLeaseRequest)(nil),        // 26: tapedeck.v1.ExtendLeaseRequest
+	(*MemberReport)(nil),              // 27: tapedeck.v1.MemberReport
+	(*ExtendLeaseResponse)(nil),       // 28: tapedeck.v1.ExtendLeaseResponse
+	(*Assignment)(nil),                // 29: tapedeck.v1.Assignment
+	(*AssignedPartition)(nil),         // 30: tapedeck.v1.AssignedPartition
+	(*SeekRequest)(nil),               // 31: tapedeck.v1.SeekRequest
+	(*SeekOffsets)(nil),               // 32: tapedeck.v1.SeekOffsets
+	(*SeekOffset)(nil),                // 33: tapedeck.v1.SeekOffset
+	(*SeekResponse)(nil),              // 34: tapedeck.v1.SeekResponse
+	(*LeaveSubscriptionRequest)(nil),  // 35: tapedeck.v1.LeaveSubscriptionRequest
+	(*LeaveSubscriptionResponse)(nil), // 36: tapedeck.v1.LeaveSubscriptionResponse
+	(*OpenProducerRequest)(nil),       // 37: tapedeck.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),      // 38: tapedeck.v1.OpenProducerResponse
+	nil,                               // 39: tapedeck.v1.Message.AttributesEntry
+	nil,                               // 40: tapedeck.v1.FetchedMessage.AttributesEntry
+	nil,                               // 41: tapedeck.v1.PulledMessage.AttributesEntry
+	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
+	(*status.Status)(nil),             // 43: google.rpc.Status
+	(*durationpb.Duration)(nil),       // 44: google.protobuf.Duration
+	(*emptypb.Empty)(nil),             // 45: google.protobuf.Empty
+	(*SeekCursor)(nil),                // 46: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
-	38, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
-	41, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
+	39, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
+	42, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: tapedeck.v1.PublishRequest.messages:type_name -> tapedeck.v1.Message
 	1,  // 3: tapedeck.v1.PublishRequest.producer:type_name -> tapedeck.v1.Producer
 	4,  // 4: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
-	42, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
-	41, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
-	43, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
+	43, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
+	42, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
+	44, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
 	9,  // 8: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
 	10, // 9: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	39, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
-	41, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
-	41, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
-	43, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	41, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
+	40, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
+	42, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
+	42, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
+	44, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	42, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
 	12, // 15: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
-	14, // 16: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
-	15, // 17: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
+	15, // 16: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
+	16, // 17: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
 	10, // 18: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	40, // 19: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
-	41, // 20: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
-	41, // 21: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
-	41, // 22: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
-	18, // 23: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
-	19, // 24: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
-	21, // 25: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
-	42, // 26: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
-	22, // 27: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	43, // 28: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	22, // 29: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	43, // 30: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
-	26, // 31: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
-	28, // 32: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
-	29, // 33: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
-	22, // 34: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
-	43, // 35: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
-	22, // 36: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
-	43, // 37: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
-	44, // 38: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	44, // 39: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	41, // 40: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	31, // 41: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	41, // 42: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	32, // 43: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	45, // 44: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 45: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 46: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 47: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 48: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	16, // 49: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	17, // 50: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	23, // 51: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	25, // 52: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	30, // 53: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	34, // 54: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	36, // 55: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 56: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 57: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 58: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	13, // 59: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	13, // 60: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	20, // 61: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	24, // 62: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	27, // 63: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	33, // 64: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	35, // 65: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	37, // 66: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	56, // [56:67] is the sub-list for method output_type
-	45, // [45:56] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	14, // 19: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
+	41, // 20: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
+	42, // 21: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
+	42, // 22: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
+	42, // 23: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
+	19, // 24: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
+	20, // 25: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
+	22, // 26: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
+	43, // 27: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
+	23, // 28: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	44, // 29: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	23, // 30: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	44, // 31: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
+	27, // 32: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
+	29, // 33: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
+	30, // 34: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
+	23, // 35: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
+	44, // 36: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
+	23, // 37: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
+	44, // 38: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	45, // 39: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	45, // 40: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	42, // 41: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	32, // 42: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	42, // 43: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	33, // 44: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	46, // 45: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 46: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 47: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 48: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 49: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	17, // 50: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	18, // 51: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	24, // 52: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	26, // 53: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	31, // 54: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	35, // 55: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	37, // 56: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 57: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 58: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 59: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	13, // 60: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	13, // 61: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	21, // 62: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	25, // 63: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	28, // 64: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	34, // 65: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	36, // 66: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	38, // 67: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	57, // [57:68] is the sub-list for method output_type
+	46, // [46:57] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }
@@ -3409,8 +3504,8 @@ func file_tapedeck_v1_pubsub_proto_init() {
 	file_tapedeck_v1_pubsub_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[14].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[30].OneofWrappers = []any{
+	file_tapedeck_v1_pubsub_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[31].OneofWrappers = []any{
 		(*SeekRequest_Earliest)(nil),
 		(*SeekRequest_Latest)(nil),
 		(*SeekRequest_Time)(nil),
@@ -3424,7 +3519,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_pubsub_proto_rawDesc), len(file_tapedeck_v1_pubsub_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

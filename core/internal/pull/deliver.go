@@ -84,7 +84,8 @@ func (r *round) onDelivered(_ model.NodeID, resp call.Response, err *model.Error
 		return
 	}
 	out := &call.PullResult{Member: r.granted.Member, Generation: d.Generation, Delivery: d.Delivery,
-		Ranges: ranges, Skipped: r.skipped, Nearer: r.nextNode(), RackBytes: r.router.bytes}
+		Ranges: ranges, Skipped: r.skipped, Nearer: r.nextNode(), RackBytes: r.router.bytes,
+		Continuations: d.Continuations}
 	if len(ranges) == 0 && len(r.ranges) > 0 {
 		r.Probe.Hit(probe.PullOvertaken)
 		if r.retryOvertaken() {

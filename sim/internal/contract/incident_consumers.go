@@ -35,7 +35,8 @@ type nativeConsumer struct {
 
 func (in *incident) newNativeConsumer(name string, concurrency int) *nativeConsumer {
 	return &nativeConsumer{in: in, concurrency: concurrency, session: session.NewConsumer(session.ConsumerConfig{
-		Subscription: sub, Member: model.MemberID(name), MemberIsNew: true, Seed: in.rand.Uint64(), Wait: time.Second,
+		Subscription: sub, Member: model.MemberID(name), MemberIsNew: in.rand.IntN(2) == 0,
+		Seed: in.rand.Uint64(), Wait: time.Second,
 		Shared: in.settings.Mode == model.ModeShared, KeyOrdered: in.settings.KeyOrdered,
 		MaxBuffered: random.Pick(in.rand, 20, 2000), Concurrency: concurrency, Handover: true,
 		SessionTimeout: in.settings.SessionTimeout, TryTimeout: time.Second,

@@ -75,6 +75,14 @@ func (k *desk) at(o model.Offset, g model.Generation) *brought {
 	return &k.messages[i]
 }
 
+// settle notes that the messages in [from, to) need no handler.
+func (k *desk) settle(from, to model.Offset) {
+	for i := range k.messages {
+		m := &k.messages[i]
+		m.done = m.done || (from <= m.offset && m.offset < to)
+	}
+}
+
 func (c *consumer) desk(p model.Partition) *desk {
 	k := c.desks[p]
 	if k == nil {
@@ -95,10 +103,13 @@ func (c *consumer) brought(result call.ClientResult) {
 		c.Node = near.Index
 	}
 	for _, s := range r.Skipped { // retention took it
-		k := c.desk(s.Partition)
-		for i := range k.messages {
-			m := &k.messages[i]
-			m.done = m.done || m.offset >= s.From && m.offset < s.To
+		c.desk(s.Partition).settle(s.From, s.To)
+	}
+	// A message that the process gave back may be a dead letter by now. judgeCumulativeAck checks that claim.
+	for _, k := range r.Continuations {
+		i := slices.IndexFunc(r.Ranges, func(g call.PulledRange) bool { return g.Partition == k.Partition })
+		if i >= 0 {
+			c.desk(k.Partition).settle(k.After, r.Ranges[i].From)
 		}
 	}
 	for i := range r.Ranges {

@@ -22,14 +22,24 @@ export interface Pulled {
   readonly sentAt: number;
 }
 
-interface Partition {
-  held: Map<bigint, Lease>;
+/** How far a member has come in a partition. Only the fence applies in shared mode. */
+export interface Position {
   /** Deliveries of lower generations are invalid. */
   fence: bigint;
-  /** In ordered mode, the offset after the last message received, and that message's generation. */
-  position?: { next: bigint; generation: bigint };
-  /** The offset and generation at which `continues` last found a gap. */
-  gap?: string;
+  /** The end of what was accepted under this fence. Each message below it is held, or its ack is queued or done. */
+  received: bigint;
+  /** The generation of the last response that was accepted. */
+  generation: bigint;
+  /** The sequence of the last nack, until the pulls restart. */
+  nackSequence: bigint;
+  /** For clusters below version 6: the number of the latest pull when an ack last succeeded. */
+  ackedAtPull: number;
+  /** For those clusters too: messages were dropped since the pulls last began at the cursors. */
+  awaitsRestart: boolean;
+}
+
+interface Partition extends Position {
+  held: Map<bigint, Lease>;
 }
 
 export const positionKey = ({ message }: Lease) => `${message.partition}@${message.offset}`;
@@ -39,8 +49,6 @@ export class Leases {
   ordering: Ordering = "partition";
   count = 0;
   bytes = 0;
-  /** The `positionKey`s of the acks that the broker may not have had when it made the current response. */
-  acking = new Set<string>();
   readonly #partitions = new Map<number, Partition>();
   /** The leases that `take` has not returned yet, by group. No queue is empty. */
   readonly #queues = new Map<string, Set<Lease>>();
@@ -66,54 +74,16 @@ export class Leases {
     });
   }
 
-  /**
-   * Reports whether an ordered response continues each of its partitions. If not, the caller pulls again from
-   * the cursors. A gap that appears a second time is accepted, because filters and earlier acks leave real gaps.
-   */
-  continues(leases: Lease[]): boolean {
-    let continues = true;
-    for (const [i, { message, generation }] of leases.entries()) {
-      if (leases[i - 1]?.message.partition === message.partition) continue;
-      const partition = this.#partition(message.partition);
-      if (partition.position?.generation === generation && message.offset <= partition.position.next) continue;
-      const gap = `${message.offset}/${generation}`;
-      continues &&= gap === partition.gap;
-      partition.gap = gap;
-    }
-    return continues;
+  holdsAny(partition: number): boolean {
+    return this.#partition(partition).held.size > 0;
   }
 
-  /**
-   * Releases the partitions in which an ordered response steps back to a new generation, but not as far as the first
-   * held message, and reports whether there were any. The caller then pulls again from the cursors: the generation
-   * also rises for other partitions, so the response may only continue a repetition instead of following a seek.
-   */
-  releaseSteppedOver(leases: Lease[]): boolean {
-    let found = false;
-    for (const [i, { message, generation }] of leases.entries()) {
-      if (leases[i - 1]?.message.partition === message.partition) continue;
-      const partition = this.#partition(message.partition);
-      const { position, held } = partition;
-      const stepsBack = position && generation > position.generation && message.offset < position.next;
-      const [firstHeld] = held.keys();
-      if (!stepsBack || firstHeld === undefined || firstHeld >= message.offset) continue;
-      this.#releaseIf(partition, () => true);
-      partition.position = undefined;
-      found = true;
-    }
-    return found;
+  position(partition: number): Position {
+    return this.#partition(partition);
   }
 
-  /**
-   * Reports whether an ordered response of a new generation repeats a message whose ack it may predate. The caller then
-   * pulls again: unless a seek has fenced it, that ack would end the repetition halfway, and leave keys at old values.
-   */
-  repeatsAcked(leases: Lease[]): boolean {
-    const isNewGeneration = ({ message, generation }: Lease) =>
-      this.#partition(message.partition).position?.generation !== generation;
-    return (
-      this.acking.size > 0 && leases.some((lease) => isNewGeneration(lease) && this.acking.has(positionKey(lease)))
-    );
+  positions(): ReadonlyMap<number, Position> {
+    return this.#partitions;
   }
 
   /** Queues a lease unless it is a repeat or is fenced, and reports whether it did. */
@@ -122,14 +92,10 @@ export class Leases {
     const partition = this.#partition(message.partition);
     if (generation < partition.fence) return false;
     if (this.ordering === "partition") {
-      if (partition.position && message.offset < partition.position.next) {
-        // Within a generation, a step back repeats messages after a failover. Otherwise it may be a seek.
-        if (generation !== partition.position.generation) this.#releaseIf(partition, () => true);
-        else if (partition.held.has(message.offset) || this.acking.has(positionKey(lease))) return false;
-        // The position passed this message without receiving it. The broker delivers the later ones again too.
-        else this.releaseFrom(lease);
-      }
-      partition.position = { next: message.offset + 1n, generation };
+      partition.generation = generation;
+      partition.awaitsRestart = false;
+      if (message.offset < partition.received) return false;
+      partition.received = message.offset + 1n;
     } else {
       const previous = partition.held.get(message.offset);
       if (previous?.message.delivery === message.delivery) return false;
@@ -178,15 +144,18 @@ export class Leases {
   /** Forgets and returns the leases of a message and the rest of its group, which the broker redelivers together. */
   releaseFrom({ message, group }: Lease): Lease[] {
     const partition = this.#partition(message.partition);
-    if (partition.position) partition.position.next = message.offset;
+    partition.received = message.offset;
+    partition.awaitsRestart = true;
     return this.#releaseIf(partition, (other) => other.group === group && other.message.offset >= message.offset);
   }
 
-  /** Forgets the leases of an ordered partition, which is then pulled again from its cursor. */
+  /**
+   * Forgets the leases of an ordered partition. The acked messages before them remain received: if they were handled
+   * again, their ack could end the repetition halfway, and leave keys at old values.
+   */
   releasePartition(number: number): void {
-    const partition = this.#partition(number);
-    this.#releaseIf(partition, () => true);
-    partition.position = undefined;
+    const [first] = this.#partition(number).held.values();
+    if (first) this.releaseFrom(first);
   }
 
   /** Invalidates a partition's deliveries below a generation, after a seek or a change of owner. */
@@ -194,14 +163,17 @@ export class Leases {
     const partition = this.#partition(number);
     if (generation <= partition.fence) return;
     partition.fence = generation;
-    this.#releaseIf(partition, (lease) => lease.generation < generation);
-    if (partition.position && partition.position.generation < generation) partition.position = undefined;
+    // All messages of an ordered partition have one fence, whatever their generations.
+    this.#releaseIf(partition, (lease) => this.ordering === "partition" || lease.generation < generation);
+    partition.received = 0n;
   }
 
+  /** Forgets all leases. */
   clear(): void {
-    this.#partitions.clear();
-    this.#queues.clear();
-    this.count = this.bytes = 0;
+    for (const [number, { held }] of this.#partitions) {
+      if (this.ordering === "partition") this.releasePartition(number);
+      else for (const lease of held.values()) this.release(lease);
+    }
   }
 
   #releaseIf(partition: Partition, test: (lease: Lease) => boolean): Lease[] {
@@ -216,7 +188,18 @@ export class Leases {
 
   #partition(number: number): Partition {
     let partition = this.#partitions.get(number);
-    if (!partition) this.#partitions.set(number, (partition = { held: new Map(), fence: 0n }));
+    if (!partition) {
+      partition = {
+        held: new Map(),
+        fence: 0n,
+        received: 0n,
+        generation: 0n,
+        nackSequence: 0n,
+        ackedAtPull: 0,
+        awaitsRestart: false,
+      };
+      this.#partitions.set(number, partition);
+    }
     return partition;
   }
 }

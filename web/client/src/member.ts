@@ -9,6 +9,7 @@ import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
 import { callSafely, PartitionCallbacks, type PartitionCallbackOptions } from "./callbacks.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
+import { PullSequence } from "./continuation.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
@@ -48,8 +49,6 @@ interface Nack extends NackOptions {
 
 const pullWaitMs = 5000;
 const settingsRefreshMs = 30_000;
-/** How long an abandoned pull may still reach the coordinator. */
-const abandonedPullMs = 60_000;
 /** How long a pull gets to reach the coordinator before a leave. If it arrived later, it would join again. */
 const pullArrivalMs = 300;
 /** How long a member that leaves waits for its partition callbacks. */
@@ -81,10 +80,10 @@ export class Member {
   #pullResponses = 0;
   #generation = 0n;
   #pullSentAt: number | undefined;
-  /** The next pull has sequence 1, which starts at the cursors. */
-  #restart = false;
-  /** Until then, a pull whose response nobody reads may advance this member's position. */
-  #uncertainUntil = 0;
+  readonly #pulls = new PullSequence(this.leases, this.ownership, {
+    hasAcks: (partition) => this.#hasAcks(partition),
+    hasNacks: (partition) => this.#hasNacks(partition),
+  });
   /** A newer process uses the member name, so this one must neither renew nor end the session. */
   #replaced = false;
   readonly #acks = new AckQueue();
@@ -93,7 +92,7 @@ export class Member {
   readonly #hasLeft = new AbortController();
   readonly #refusedAcks = new WeakMap<Lease, TapedeckError>();
   #nacks: Nack[] = [];
-  /** The first message of each group that was nacked since the current pull was sent. */
+  /** The first message of each key that was nacked since the current pull was sent. */
   readonly #nackedDuringPull = new Map<string, Lease>();
 
   constructor(connection: Connection, subscription: string, options: MemberOptions) {
@@ -120,7 +119,7 @@ export class Member {
         this.#flow = new FlowControl(this.leases, concurrency, this.#maxMessages, this.#maxBytes);
       }
       // An earlier process with this name may have left a pull in flight.
-      if (this.#options.member) this.#uncertainUntil = performance.now() + abandonedPullMs;
+      if (this.#options.member) this.#pulls.expectStray();
       this.#spawn(this.#stopAll, (signal) => this.#ackLoop(signal));
       this.#spawn(this.#stopAll, (signal) => this.#nackLoop(signal));
       this.#spawn(this.#stopAll, (signal) => this.#heartbeatLoop(signal));
@@ -166,7 +165,6 @@ export class Member {
   ack(lease: Lease): boolean {
     if (!this.leases.release(lease)) return false;
     this.#acks.pending.push(lease);
-    this.leases.acking.add(positionKey(lease));
     this.changed.notify();
     return true;
   }
@@ -174,7 +172,7 @@ export class Member {
   nack(lease: Lease, options: NackOptions): void {
     if (!this.leases.holds(lease)) return;
     this.#nacks.push({ ...options, lease, released: this.leases.releaseFrom(lease) });
-    if (this.leases.ordering !== "none") this.#nackedDuringPull.set(lease.group, lease);
+    if (this.leases.ordering === "key") this.#nackedDuringPull.set(lease.group, lease);
     this.changed.notify();
   }
 
@@ -312,7 +310,6 @@ export class Member {
       wait: durationFromMs(pullWaitMs),
     };
     let doublings = 0; // of the timeout, so that a large response gets through a slow link
-    let pullSequence = 1n;
     let unproductive = 0;
     let firstSentAt: number | undefined; // of this sequence, whose messages a later attempt can bring
     while (!signal.aborted) {
@@ -320,10 +317,8 @@ export class Member {
         await this.changed.wait(signal);
         continue;
       }
-      if (this.#restart) pullSequence = 1n;
-      this.#restart = false;
+      const pullSequence = this.#pulls.begin();
       this.#nackedDuringPull.clear();
-      this.leases.acking = new Set(this.#acks.pending.map(positionKey));
       const sentAt = (this.#pullSentAt = performance.now());
       firstSentAt ??= now();
       const maxMessages = this.#maxMessages - this.leases.count;
@@ -345,8 +340,8 @@ export class Member {
       if (performance.now() - sentAt < call.timeoutMs / 4) doublings = Math.max(doublings - 1, 0);
       if (response.nearerAddress) this.#connection.prefer(response.nearerAddress);
       const before = this.leases.count;
-      if (this.#receive(response, pullSequence, sentAt, firstSentAt)) {
-        pullSequence++;
+      if (this.#receive(response, firstSentAt)) {
+        this.#pulls.advance();
         firstSentAt = undefined;
       }
       this.changed.notify();
@@ -360,43 +355,36 @@ export class Member {
       this.#replaced = true;
       this.#sessionEnded();
     } else if (error.field === "pull_sequence") {
-      this.#restart = true; // an abandoned pull arrived late
+      this.#pulls.restart = true; // an abandoned pull arrived late
     } else if (!error.retryable) {
       throw error;
     } else if (error.outcomeUnknown) {
-      this.#uncertainUntil = performance.now() + abandonedPullMs;
+      this.#pulls.expectStray();
     }
     this.#reportError(error);
   }
 
   /** Queues a response's messages. It returns false if they must be pulled again instead. */
-  #receive(response: PullResponse, pullSequence: bigint, sentAt: number, firstSentAt: number): boolean {
+  #receive(response: PullResponse, firstSentAt: number): boolean {
     this.#checkSubscription(response.generation);
     this.#replaced = false;
     this.#pullResponses++;
     this.#generation = response.generation;
     this.ownership.noteGeneration(response.generation);
     const leases = this.leases.parse(response, { number: this.#pullResponses, sentAt: firstSentAt });
-    const ordered = this.leases.ordering === "partition";
-    const mayHaveGap =
-      ordered &&
-      pullSequence > 1n &&
-      (this.#restart || sentAt < this.#uncertainUntil) &&
-      (leases.length === 0 || !this.leases.continues(leases));
     for (const { partition, from, to } of response.skipped) {
       void callSafely(this.#options.onSkipped, { partition, from, to }, (error) => this.reportException(error));
     }
-    const stepsOver = ordered && this.leases.releaseSteppedOver(leases);
-    if (mayHaveGap || stepsOver || (ordered && this.leases.repeatsAcked(leases)) || this.#predatesNack(leases)) {
-      this.#restart ||= ordered;
-      return false;
-    }
+    if (this.#predatesNack(leases)) return false;
+    const accepted = this.leases.ordering === "partition" ? this.#pulls.accepted(response) : undefined;
     this.#flow?.noteSizes(leases);
-    for (const lease of leases) this.ownership.receive(lease);
+    for (const lease of leases) {
+      if (!accepted || accepted.has(lease.message.partition)) this.ownership.receive(lease);
+    }
     return true;
   }
 
-  /** Reports whether a response may contain messages that a concurrent nack takes back. */
+  /** Reports whether a key-ordered response may contain messages that a concurrent nack takes back. */
   #predatesNack(leases: Lease[]): boolean {
     const redelivered = new Set<string>();
     return leases.some(({ group, message }) => {
@@ -410,7 +398,7 @@ export class Member {
 
   #sessionEnded(): void {
     this.ownership.endSession();
-    this.#restart = true;
+    this.#pulls.noteSessionEnd();
     this.changed.notify();
   }
 
@@ -428,7 +416,7 @@ export class Member {
       if (signal.aborted) return;
       const transient: TapedeckError[] = [];
       for (const [partition, error] of errors) {
-        if (error.reason === "FENCED") this.#ackFenced(partition, generation);
+        if (error.reason === "FENCED") this.ownership.ackFenced(partition, generation);
         else if (error.reason === "LEASE_ENDED") this.ownership.needsHeartbeat = true;
         else if (error.retryable) transient.push(error);
         else throw error;
@@ -436,7 +424,8 @@ export class Member {
       for (const error of new Set(errors.values())) this.#reportError(error);
       for (const lease of batch) {
         const error = errors.get(lease.message.partition);
-        if (error && !error.retryable) this.#refusedAcks.set(lease, error);
+        if (!error) this.#pulls.noteAck(lease.message.partition);
+        else if (!error.retryable) this.#refusedAcks.set(lease, error);
       }
       const stalled = this.#acks.settle(
         batch.filter(({ message }) => !errors.get(message.partition)?.retryable),
@@ -453,17 +442,6 @@ export class Member {
       while (!signal.aborted && performance.now() < retryAt && !hasNewAck()) {
         await this.changed.wait(signal, retryAt - performance.now());
       }
-    }
-  }
-
-  #ackFenced(partition: number, generation: bigint): void {
-    const before = this.leases.count;
-    this.ownership.ackFenced(partition, generation);
-    const keepsLater = () => this.leases.all().some(({ message }) => message.partition === partition);
-    if (this.leases.ordering === "partition" && this.leases.count < before && keepsLater()) {
-      // The real fence may be higher, and the rest would then follow a gap.
-      this.leases.releasePartition(partition);
-      this.#restart = true;
     }
   }
 
@@ -528,9 +506,10 @@ export class Member {
         }
         if (signal.aborted || (error.reason !== "FENCED" && !error.retryable)) throw error;
         // The messages return when their leases expire, or in ordered mode with a pull from the cursors.
-        this.#restart ||= this.leases.ordering === "partition";
+        this.#pulls.restart ||= this.leases.ordering === "partition";
         this.#reportError(error);
       }
+      this.leases.position(message.partition).nackSequence = request.nackSequence;
       this.#nacks = this.#nacks.filter((nack) => !batch.has(nack));
       this.changed.notify();
     }
@@ -566,11 +545,9 @@ export class Member {
     // A pull may have begun a new session meanwhile, whose messages the error is not about.
     const isOutdated = () => this.#pullResponses !== pullResponses;
     if (error?.reason === "FENCED" && leases.length > 0 && !isOutdated()) {
-      if (this.leases.ordering === "partition") {
-        // All partitions have moved, or their messages come again.
-        this.leases.clear();
-        this.#restart = true;
-      }
+      // All named partitions have moved, or their messages come again.
+      if (this.leases.ordering === "partition")
+        for (const { message } of leases) this.#pulls.dropHeld(message.partition);
       // FENCED can refer to the leases or to the session. A request without offsets tells them apart.
       error = await this.#renew([], false, signal);
     }
@@ -599,9 +576,15 @@ export class Member {
     return [...byPosition.values()].slice(0, maxOffsetsPerRequest);
   }
 
-  readonly #isFlushed = (partition: number): boolean =>
-    !this.#acks.pending.some(({ message }) => message.partition === partition) &&
-    !this.#nacks.some(({ lease }) => lease.message.partition === partition);
+  #hasAcks(partition: number): boolean {
+    return this.#acks.pending.some(({ message }) => message.partition === partition);
+  }
+
+  #hasNacks(partition: number): boolean {
+    return this.#nacks.some(({ lease }) => lease.message.partition === partition);
+  }
+
+  readonly #isFlushed = (partition: number): boolean => !this.#hasAcks(partition) && !this.#hasNacks(partition);
 
   async #renew(leases: Lease[], namesAll: boolean, signal: AbortSignal): Promise<TapedeckError | undefined> {
     const heartbeat: Heartbeat = { sentAt: now(), leases, report: this.ownership.report(this.#isFlushed) };
@@ -645,8 +628,7 @@ export class Member {
     const partitions = new Set(expired.map(({ partition }) => partition));
     for (const lease of named) {
       if (!partitions.has(lease.message.partition) || !this.leases.holds(lease)) continue;
-      this.leases.releasePartition(lease.message.partition);
-      this.#restart = true;
+      this.#pulls.dropHeld(lease.message.partition);
     }
   }
 

@@ -59,7 +59,6 @@ export class Ownership {
   readonly #lost = new WeakSet<Lease>();
   /** The positions of the messages that an operator has skipped, as of the last assignment. */
   #skipped = new Set<string>();
-  /** The generation of the last assignment, or 0. */
   #generation = 0n;
   /** The highest generation for which an assignment was requested or received. */
   #prompted = 0n;
@@ -79,17 +78,25 @@ export class Ownership {
     this.needsHeartbeat = true;
   }
 
+  /** The generation of the last assignment, or 0. */
+  get generation(): bigint {
+    return this.#generation;
+  }
+
+  /** Precedes the messages of an ordered partition. */
+  expect(number: number): void {
+    // The last assignment did not have this partition, so only a later generation can have brought it.
+    if (!this.#partitions.has(number)) this.fence(number, this.#generation + 1n);
+  }
+
   /** Queues a pulled message. In ordered mode, it can arrive before an assignment has named its partition. */
   receive(lease: Lease): void {
     if (this.#leases.ordering !== "partition") {
       this.#leases.add(lease);
       return;
     }
-    const number = lease.message.partition;
-    // The last assignment did not have this partition, so only a later generation can have brought it.
-    if (!this.#partitions.has(number)) this.fence(number, this.#generation + 1n);
     if (!this.#leases.add(lease)) return;
-    const partition = this.#partition(number);
+    const partition = this.#partition(lease.message.partition);
     partition.received = lease.generation;
     partition.isOwned = true;
     this.#announce(partition);

@@ -180,6 +180,7 @@ func (d *Dispatcher) fromPull(form admission.Form, r *call.PullResult) (*tapedec
 			Partition: uint32(s.Partition), From: uint64(s.From), To: uint64(s.To),
 		})
 	}
+	out.Continuations = fromContinuations(r.Continuations)
 	slicer := d.newSlicer(form)
 	for i := range r.Ranges {
 		p := &r.Ranges[i]
@@ -213,6 +214,18 @@ func (d *Dispatcher) fromPull(form admission.Form, r *call.PullResult) (*tapedec
 		}
 	}
 	return out, nil
+}
+
+func fromContinuations(list []call.Continuation) []*tapedeckv1.Continuation {
+	values := make([]tapedeckv1.Continuation, len(list))
+	out := make([]*tapedeckv1.Continuation, len(list))
+	for i, k := range list {
+		values[i] = tapedeckv1.Continuation{
+			Partition: uint32(k.Partition), Fence: uint64(k.Fence), After: uint64(k.After), NackSequence: k.Nack,
+		}
+		out[i] = &values[i]
+	}
+	return out
 }
 
 func (d *Dispatcher) fromAck(r *call.AckCallResult) *tapedeckv1.AckResponse {

@@ -20,7 +20,7 @@ import type { Message as Message$1 } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/pubsub.proto.
  */
 export const file_tapedeck_v1_pubsub: GenFile = /*@__PURE__*/
-  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIuoBCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIrwBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEQgwKCl9wYXJ0aXRpb24iPgoPUHVibGlzaFJlc3BvbnNlEisKB3Jlc3VsdHMYASADKAsyGi50YXBlZGVjay52MS5QdWJsaXNoUmVzdWx0ImgKDVB1Ymxpc2hSZXN1bHQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIRCglkdXBsaWNhdGUYAyABKAgSIQoFZXJyb3IYBCABKAsyEi5nb29nbGUucnBjLlN0YXR1cyJ7ChNQdWJsaXNoQmF0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRINCgViYXRjaBgDIAEoDBINCgVzdGFydBgEIAEoCBISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEImgKFFB1Ymxpc2hCYXRjaFJlc3BvbnNlEgwKBGJhc2UYASABKAQSLwoLYXBwZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWR1cGxpY2F0ZRgDIAEoCCLSAQoMRmV0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC3Jhd19iYXRjaGVzGAcgASgIEhIKCm5vX2ZvcndhcmQYCCABKAgSFQoNa2Fma2FfYmF0Y2hlcxgJIAEoCCKnAQoNRmV0Y2hSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlEhMKC25leHRfb2Zmc2V0GAIgASgEEhYKDmhpZ2hfd2F0ZXJtYXJrGAMgASgEEhEKCWxvZ19zdGFydBgEIAEoBBInCgZyYW5nZXMYBSADKAsyFy50YXBlZGVjay52MS5CYXRjaFJhbmdlIswCCg5GZXRjaGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEgsKA2tleRgDIAEoDBIPCgdwYXlsb2FkGAQgASgMEj8KCmF0dHJpYnV0ZXMYBSADKAsyKy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKCXRvbWJzdG9uZRgIIAEoCEgAiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmUiaQoKQmF0Y2hSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBILCgNydW4YBCABKAwSDwoHYXR0ZW1wdBgFIAEoDRIQCghkZWxpdmVyeRgGIAEoBCLSAgoLUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFQoNcHVsbF9zZXF1ZW5jZRgEIAEoBBIUCgxtYXhfbWVzc2FnZXMYBSABKA0SEQoJbWF4X2J5dGVzGAYgASgNEicKBHdhaXQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYCCABKAgSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRINCgVhaGVhZBgLIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAwgASgIEi4KDGZsb3dfY29udHJvbBgNIAEoCzIYLnRhcGVkZWNrLnYxLkZsb3dDb250cm9sIjIKC0Zsb3dDb250cm9sEg4KBmJ1ZmZlchgBIAEoDRITCgtjb25jdXJyZW5jeRgCIAEoDSK8AgoMUHVsbFJlc3BvbnNlEg4KBm1lbWJlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEEiwKCG1lc3NhZ2VzGAMgAygLMhoudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZRIqCgdza2lwcGVkGAQgAygLMhkudGFwZWRlY2sudjEuU2tpcHBlZFJhbmdlEicKBnJhbmdlcxgFIAMoCzIXLnRhcGVkZWNrLnYxLkJhdGNoUmFuZ2USFQoNcHVsbF9zZXF1ZW5jZRgGIAEoBBIbCg5uZWFyZXJfYWRkcmVzcxgHIAEoCUgAiAEBEhEKBG1vcmUYCCABKAhIAYgBARIVCghkZWNsaW5lZBgJIAEoCEgCiAEBQhEKD19uZWFyZXJfYWRkcmVzc0IHCgVfbW9yZUILCglfZGVjbGluZWQi7QIKDVB1bGxlZE1lc3NhZ2USEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIQCghkZWxpdmVyeRgDIAEoBBILCgNrZXkYBCABKAwSDwoHcGF5bG9hZBgFIAEoDBI+CgphdHRyaWJ1dGVzGAYgAygLMioudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2F0dGVtcHQYCSABKA0SFgoJdG9tYnN0b25lGAogASgISACIAQEaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDAoKX3RvbWJzdG9uZSI7CgxTa2lwcGVkUmFuZ2USEQoJcGFydGl0aW9uGAEgASgNEgwKBGZyb20YAiABKAQSCgoCdG8YAyABKAQihwIKEVN0cmVhbVB1bGxSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSDgoGc3RhdGljGAMgASgIEhQKDG1heF9tZXNzYWdlcxgEIAEoDRIRCgltYXhfYnl0ZXMYBSABKA0SEwoLcmF3X2JhdGNoZXMYBiABKAgSFQoNbWF4X2luX2ZsaWdodBgHIAEoDRIVCg1wdWxsX3NlcXVlbmNlGAggASgEEisKB3N0YXJ0ZWQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHJhY2sYCiABKAkSFQoNa2Fma2FfYmF0Y2hlcxgLIAEoCCKVAQoKQWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSIwoFdXBfdG8YBCADKAsyFC50YXBlZGVjay52MS5BY2tVcFRvEigKB29mZnNldHMYBSADKAsyFy50YXBlZGVjay52MS5BY2tPZmZzZXRzIjEKB0Fja1VwVG8SEQoJcGFydGl0aW9uGAEgASgNEhMKC25leHRfb2Zmc2V0GAIgASgEIkQKCkFja09mZnNldHMSEQoJcGFydGl0aW9uGAEgASgNEg8KB29mZnNldHMYAiADKAQSEgoKZGVsaXZlcmllcxgDIAMoBCI2CgtBY2tSZXNwb25zZRInCgdyZXN1bHRzGAEgAygLMhYudGFwZWRlY2sudjEuQWNrUmVzdWx0IlEKCUFja1Jlc3VsdBIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEEiEKBWVycm9yGAMgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiSgoQRGVsaXZlcmVkT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBBISCgpkZWxpdmVyaWVzGAMgAygEItcBCgtOYWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSLgoHb2Zmc2V0cxgEIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSKAoFZGVsYXkYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbmFja19zZXF1ZW5jZRgGIAEoBBINCgVlcnJvchgHIAEoCRIOCgZyZWplY3QYCCABKAgiDgoMTmFja1Jlc3BvbnNlItcBChJFeHRlbmRMZWFzZVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRISCgpnZW5lcmF0aW9uGAMgASgEEi4KB29mZnNldHMYBCADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCWV4dGVuc2lvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIpCgZyZXBvcnQYBiABKAsyGS50YXBlZGVjay52MS5NZW1iZXJSZXBvcnQiTgoMTWVtYmVyUmVwb3J0EhIKCmdlbmVyYXRpb24YASABKAQSGAoQc3RhbGVfcGFydGl0aW9ucxgCIAMoDRIQCghyZWxlYXNlZBgDIAMoBCJCChNFeHRlbmRMZWFzZVJlc3BvbnNlEisKCmFzc2lnbm1lbnQYASABKAsyFy50YXBlZGVjay52MS5Bc3NpZ25tZW50IuIBCgpBc3NpZ25tZW50EhIKCmdlbmVyYXRpb24YASABKAQSMgoKcGFydGl0aW9ucxgCIAMoCzIeLnRhcGVkZWNrLnYxLkFzc2lnbmVkUGFydGl0aW9uEi4KB2V4cGlyZWQYAyADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCXZhbGlkX2ZvchgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIuCgdza2lwcGVkGAUgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cyJ1ChFBc3NpZ25lZFBhcnRpdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDQoFZmVuY2UYAiABKAQSEAoIaGFuZG92ZXIYAyABKAQSLAoJdGltZV9sZWZ0GAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIrYCCgtTZWVrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEisKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5TZWVrT2Zmc2V0c0gAEhIKCHNuYXBzaG90GAYgASgJSAASMAoKZXZlbnRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABISCgpwYXJ0aXRpb25zGAcgAygNQggKBnRhcmdldCI3CgtTZWVrT2Zmc2V0cxIoCgdvZmZzZXRzGAEgAygLMhcudGFwZWRlY2sudjEuU2Vla09mZnNldCIvCgpTZWVrT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiTAoMU2Vla1Jlc3BvbnNlEhIKCmdlbmVyYXRpb24YASABKAQSKAoHY3Vyc29ycxgCIAMoCzIXLnRhcGVkZWNrLnYxLlNlZWtDdXJzb3IiQAoYTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkiGwoZTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZSJVChNPcGVuUHJvZHVjZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZmVuY2UYAiABKAgSDQoFdG9waWMYAyABKAkSEgoKcGFydGl0aW9ucxgEIAMoDSIxChRPcGVuUHJvZHVjZXJSZXNwb25zZRIKCgJpZBgBIAEoBBINCgVlcG9jaBgCIAEoBDKxBgoNUHViU3ViU2VydmljZRJECgdQdWJsaXNoEhsudGFwZWRlY2sudjEuUHVibGlzaFJlcXVlc3QaHC50YXBlZGVjay52MS5QdWJsaXNoUmVzcG9uc2USUwoMUHVibGlzaEJhdGNoEiAudGFwZWRlY2sudjEuUHVibGlzaEJhdGNoUmVxdWVzdBohLnRhcGVkZWNrLnYxLlB1Ymxpc2hCYXRjaFJlc3BvbnNlEj4KBUZldGNoEhkudGFwZWRlY2sudjEuRmV0Y2hSZXF1ZXN0GhoudGFwZWRlY2sudjEuRmV0Y2hSZXNwb25zZRI7CgRQdWxsEhgudGFwZWRlY2sudjEuUHVsbFJlcXVlc3QaGS50YXBlZGVjay52MS5QdWxsUmVzcG9uc2USSQoKU3RyZWFtUHVsbBIeLnRhcGVkZWNrLnYxLlN0cmVhbVB1bGxSZXF1ZXN0GhkudGFwZWRlY2sudjEuUHVsbFJlc3BvbnNlMAESOAoDQWNrEhcudGFwZWRlY2sudjEuQWNrUmVxdWVzdBoYLnRhcGVkZWNrLnYxLkFja1Jlc3BvbnNlEjsKBE5hY2sSGC50YXBlZGVjay52MS5OYWNrUmVxdWVzdBoZLnRhcGVkZWNrLnYxLk5hY2tSZXNwb25zZRJQCgtFeHRlbmRMZWFzZRIfLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVxdWVzdBogLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USOwoEU2VlaxIYLnRhcGVkZWNrLnYxLlNlZWtSZXF1ZXN0GhkudGFwZWRlY2sudjEuU2Vla1Jlc3BvbnNlEmIKEUxlYXZlU3Vic2NyaXB0aW9uEiUudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0GiYudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZRJTCgxPcGVuUHJvZHVjZXISIC50YXBlZGVjay52MS5PcGVuUHJvZHVjZXJSZXF1ZXN0GiEudGFwZWRlY2sudjEuT3BlblByb2R1Y2VyUmVzcG9uc2VCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
+  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIuoBCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIrwBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEQgwKCl9wYXJ0aXRpb24iPgoPUHVibGlzaFJlc3BvbnNlEisKB3Jlc3VsdHMYASADKAsyGi50YXBlZGVjay52MS5QdWJsaXNoUmVzdWx0ImgKDVB1Ymxpc2hSZXN1bHQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIRCglkdXBsaWNhdGUYAyABKAgSIQoFZXJyb3IYBCABKAsyEi5nb29nbGUucnBjLlN0YXR1cyJ7ChNQdWJsaXNoQmF0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRINCgViYXRjaBgDIAEoDBINCgVzdGFydBgEIAEoCBISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEImgKFFB1Ymxpc2hCYXRjaFJlc3BvbnNlEgwKBGJhc2UYASABKAQSLwoLYXBwZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWR1cGxpY2F0ZRgDIAEoCCLSAQoMRmV0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC3Jhd19iYXRjaGVzGAcgASgIEhIKCm5vX2ZvcndhcmQYCCABKAgSFQoNa2Fma2FfYmF0Y2hlcxgJIAEoCCKnAQoNRmV0Y2hSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlEhMKC25leHRfb2Zmc2V0GAIgASgEEhYKDmhpZ2hfd2F0ZXJtYXJrGAMgASgEEhEKCWxvZ19zdGFydBgEIAEoBBInCgZyYW5nZXMYBSADKAsyFy50YXBlZGVjay52MS5CYXRjaFJhbmdlIswCCg5GZXRjaGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEgsKA2tleRgDIAEoDBIPCgdwYXlsb2FkGAQgASgMEj8KCmF0dHJpYnV0ZXMYBSADKAsyKy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKCXRvbWJzdG9uZRgIIAEoCEgAiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmUiaQoKQmF0Y2hSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBILCgNydW4YBCABKAwSDwoHYXR0ZW1wdBgFIAEoDRIQCghkZWxpdmVyeRgGIAEoBCLSAgoLUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFQoNcHVsbF9zZXF1ZW5jZRgEIAEoBBIUCgxtYXhfbWVzc2FnZXMYBSABKA0SEQoJbWF4X2J5dGVzGAYgASgNEicKBHdhaXQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYCCABKAgSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRINCgVhaGVhZBgLIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAwgASgIEi4KDGZsb3dfY29udHJvbBgNIAEoCzIYLnRhcGVkZWNrLnYxLkZsb3dDb250cm9sIjIKC0Zsb3dDb250cm9sEg4KBmJ1ZmZlchgBIAEoDRITCgtjb25jdXJyZW5jeRgCIAEoDSLuAgoMUHVsbFJlc3BvbnNlEg4KBm1lbWJlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEEiwKCG1lc3NhZ2VzGAMgAygLMhoudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZRIqCgdza2lwcGVkGAQgAygLMhkudGFwZWRlY2sudjEuU2tpcHBlZFJhbmdlEicKBnJhbmdlcxgFIAMoCzIXLnRhcGVkZWNrLnYxLkJhdGNoUmFuZ2USFQoNcHVsbF9zZXF1ZW5jZRgGIAEoBBIbCg5uZWFyZXJfYWRkcmVzcxgHIAEoCUgAiAEBEhEKBG1vcmUYCCABKAhIAYgBARIVCghkZWNsaW5lZBgJIAEoCEgCiAEBEjAKDWNvbnRpbnVhdGlvbnMYCiADKAsyGS50YXBlZGVjay52MS5Db250aW51YXRpb25CEQoPX25lYXJlcl9hZGRyZXNzQgcKBV9tb3JlQgsKCV9kZWNsaW5lZCJWCgxDb250aW51YXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg0KBWZlbmNlGAIgASgEEg0KBWFmdGVyGAMgASgEEhUKDW5hY2tfc2VxdWVuY2UYBCABKAQi7QIKDVB1bGxlZE1lc3NhZ2USEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIQCghkZWxpdmVyeRgDIAEoBBILCgNrZXkYBCABKAwSDwoHcGF5bG9hZBgFIAEoDBI+CgphdHRyaWJ1dGVzGAYgAygLMioudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2F0dGVtcHQYCSABKA0SFgoJdG9tYnN0b25lGAogASgISACIAQEaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDAoKX3RvbWJzdG9uZSI7CgxTa2lwcGVkUmFuZ2USEQoJcGFydGl0aW9uGAEgASgNEgwKBGZyb20YAiABKAQSCgoCdG8YAyABKAQihwIKEVN0cmVhbVB1bGxSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSDgoGc3RhdGljGAMgASgIEhQKDG1heF9tZXNzYWdlcxgEIAEoDRIRCgltYXhfYnl0ZXMYBSABKA0SEwoLcmF3X2JhdGNoZXMYBiABKAgSFQoNbWF4X2luX2ZsaWdodBgHIAEoDRIVCg1wdWxsX3NlcXVlbmNlGAggASgEEisKB3N0YXJ0ZWQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHJhY2sYCiABKAkSFQoNa2Fma2FfYmF0Y2hlcxgLIAEoCCKVAQoKQWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSIwoFdXBfdG8YBCADKAsyFC50YXBlZGVjay52MS5BY2tVcFRvEigKB29mZnNldHMYBSADKAsyFy50YXBlZGVjay52MS5BY2tPZmZzZXRzIjEKB0Fja1VwVG8SEQoJcGFydGl0aW9uGAEgASgNEhMKC25leHRfb2Zmc2V0GAIgASgEIkQKCkFja09mZnNldHMSEQoJcGFydGl0aW9uGAEgASgNEg8KB29mZnNldHMYAiADKAQSEgoKZGVsaXZlcmllcxgDIAMoBCI2CgtBY2tSZXNwb25zZRInCgdyZXN1bHRzGAEgAygLMhYudGFwZWRlY2sudjEuQWNrUmVzdWx0IlEKCUFja1Jlc3VsdBIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEEiEKBWVycm9yGAMgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiSgoQRGVsaXZlcmVkT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBBISCgpkZWxpdmVyaWVzGAMgAygEItcBCgtOYWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSLgoHb2Zmc2V0cxgEIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSKAoFZGVsYXkYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbmFja19zZXF1ZW5jZRgGIAEoBBINCgVlcnJvchgHIAEoCRIOCgZyZWplY3QYCCABKAgiDgoMTmFja1Jlc3BvbnNlItcBChJFeHRlbmRMZWFzZVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRISCgpnZW5lcmF0aW9uGAMgASgEEi4KB29mZnNldHMYBCADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCWV4dGVuc2lvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIpCgZyZXBvcnQYBiABKAsyGS50YXBlZGVjay52MS5NZW1iZXJSZXBvcnQiTgoMTWVtYmVyUmVwb3J0EhIKCmdlbmVyYXRpb24YASABKAQSGAoQc3RhbGVfcGFydGl0aW9ucxgCIAMoDRIQCghyZWxlYXNlZBgDIAMoBCJCChNFeHRlbmRMZWFzZVJlc3BvbnNlEisKCmFzc2lnbm1lbnQYASABKAsyFy50YXBlZGVjay52MS5Bc3NpZ25tZW50IuIBCgpBc3NpZ25tZW50EhIKCmdlbmVyYXRpb24YASABKAQSMgoKcGFydGl0aW9ucxgCIAMoCzIeLnRhcGVkZWNrLnYxLkFzc2lnbmVkUGFydGl0aW9uEi4KB2V4cGlyZWQYAyADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCXZhbGlkX2ZvchgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIuCgdza2lwcGVkGAUgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cyJ1ChFBc3NpZ25lZFBhcnRpdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDQoFZmVuY2UYAiABKAQSEAoIaGFuZG92ZXIYAyABKAQSLAoJdGltZV9sZWZ0GAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIrYCCgtTZWVrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEisKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5TZWVrT2Zmc2V0c0gAEhIKCHNuYXBzaG90GAYgASgJSAASMAoKZXZlbnRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABISCgpwYXJ0aXRpb25zGAcgAygNQggKBnRhcmdldCI3CgtTZWVrT2Zmc2V0cxIoCgdvZmZzZXRzGAEgAygLMhcudGFwZWRlY2sudjEuU2Vla09mZnNldCIvCgpTZWVrT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiTAoMU2Vla1Jlc3BvbnNlEhIKCmdlbmVyYXRpb24YASABKAQSKAoHY3Vyc29ycxgCIAMoCzIXLnRhcGVkZWNrLnYxLlNlZWtDdXJzb3IiQAoYTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkiGwoZTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZSJVChNPcGVuUHJvZHVjZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZmVuY2UYAiABKAgSDQoFdG9waWMYAyABKAkSEgoKcGFydGl0aW9ucxgEIAMoDSIxChRPcGVuUHJvZHVjZXJSZXNwb25zZRIKCgJpZBgBIAEoBBINCgVlcG9jaBgCIAEoBDKxBgoNUHViU3ViU2VydmljZRJECgdQdWJsaXNoEhsudGFwZWRlY2sudjEuUHVibGlzaFJlcXVlc3QaHC50YXBlZGVjay52MS5QdWJsaXNoUmVzcG9uc2USUwoMUHVibGlzaEJhdGNoEiAudGFwZWRlY2sudjEuUHVibGlzaEJhdGNoUmVxdWVzdBohLnRhcGVkZWNrLnYxLlB1Ymxpc2hCYXRjaFJlc3BvbnNlEj4KBUZldGNoEhkudGFwZWRlY2sudjEuRmV0Y2hSZXF1ZXN0GhoudGFwZWRlY2sudjEuRmV0Y2hSZXNwb25zZRI7CgRQdWxsEhgudGFwZWRlY2sudjEuUHVsbFJlcXVlc3QaGS50YXBlZGVjay52MS5QdWxsUmVzcG9uc2USSQoKU3RyZWFtUHVsbBIeLnRhcGVkZWNrLnYxLlN0cmVhbVB1bGxSZXF1ZXN0GhkudGFwZWRlY2sudjEuUHVsbFJlc3BvbnNlMAESOAoDQWNrEhcudGFwZWRlY2sudjEuQWNrUmVxdWVzdBoYLnRhcGVkZWNrLnYxLkFja1Jlc3BvbnNlEjsKBE5hY2sSGC50YXBlZGVjay52MS5OYWNrUmVxdWVzdBoZLnRhcGVkZWNrLnYxLk5hY2tSZXNwb25zZRJQCgtFeHRlbmRMZWFzZRIfLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVxdWVzdBogLnRhcGVkZWNrLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USOwoEU2VlaxIYLnRhcGVkZWNrLnYxLlNlZWtSZXF1ZXN0GhkudGFwZWRlY2sudjEuU2Vla1Jlc3BvbnNlEmIKEUxlYXZlU3Vic2NyaXB0aW9uEiUudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0GiYudGFwZWRlY2sudjEuTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZRJTCgxPcGVuUHJvZHVjZXISIC50YXBlZGVjay52MS5PcGVuUHJvZHVjZXJSZXF1ZXN0GiEudGFwZWRlY2sudjEuT3BlblByb2R1Y2VyUmVzcG9uc2VCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
 
 /**
  * Message is a message to publish.
@@ -719,6 +719,14 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
    * @generated from field: optional bool declined = 9;
    */
   declined?: boolean;
+
+  /**
+   * What this response continues, in ordered mode and from cluster version 6 on. There is one
+   * for each partition with messages, and there can be some for others.
+   *
+   * @generated from field: repeated tapedeck.v1.Continuation continuations = 10;
+   */
+  continuations: Continuation[];
 };
 
 /**
@@ -727,6 +735,50 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
  */
 export const PullResponseSchema: GenMessage<PullResponse> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_pubsub, 13);
+
+/**
+ * Continuation lets a consumer that uses pull_sequence recognize a stale response. If after is
+ * above the end of the messages that it has received under this fence, it has missed some, and
+ * must pull again with pull_sequence 1.
+ *
+ * @generated from message tapedeck.v1.Continuation
+ */
+export type Continuation = Message$1<"tapedeck.v1.Continuation"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * The generation of the partition's last seek or change of owner. Earlier deliveries no longer
+   * count.
+   *
+   * @generated from field: uint64 fence = 2;
+   */
+  fence: bigint;
+
+  /**
+   * The end of the unacknowledged messages that were delivered before this response, or 0.
+   *
+   * @generated from field: uint64 after = 3;
+   */
+  after: bigint;
+
+  /**
+   * The nack_sequence of the member's last nack in this partition, or 0. A later nack may have
+   * taken back this response's messages.
+   *
+   * @generated from field: uint64 nack_sequence = 4;
+   */
+  nackSequence: bigint;
+};
+
+/**
+ * Describes the message tapedeck.v1.Continuation.
+ * Use `create(ContinuationSchema)` to create a new message.
+ */
+export const ContinuationSchema: GenMessage<Continuation> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 14);
 
 /**
  * PulledMessage is a message delivered to a member.
@@ -796,7 +848,7 @@ export type PulledMessage = Message$1<"tapedeck.v1.PulledMessage"> & {
  * Use `create(PulledMessageSchema)` to create a new message.
  */
 export const PulledMessageSchema: GenMessage<PulledMessage> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 14);
+  messageDesc(file_tapedeck_v1_pubsub, 15);
 
 /**
  * SkippedRange is [from, to) of one partition.
@@ -825,7 +877,7 @@ export type SkippedRange = Message$1<"tapedeck.v1.SkippedRange"> & {
  * Use `create(SkippedRangeSchema)` to create a new message.
  */
 export const SkippedRangeSchema: GenMessage<SkippedRange> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 15);
+  messageDesc(file_tapedeck_v1_pubsub, 16);
 
 /**
  * @generated from message tapedeck.v1.StreamPullRequest
@@ -906,7 +958,7 @@ export type StreamPullRequest = Message$1<"tapedeck.v1.StreamPullRequest"> & {
  * Use `create(StreamPullRequestSchema)` to create a new message.
  */
 export const StreamPullRequestSchema: GenMessage<StreamPullRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 16);
+  messageDesc(file_tapedeck_v1_pubsub, 17);
 
 /**
  * @generated from message tapedeck.v1.AckRequest
@@ -945,7 +997,7 @@ export type AckRequest = Message$1<"tapedeck.v1.AckRequest"> & {
  * Use `create(AckRequestSchema)` to create a new message.
  */
 export const AckRequestSchema: GenMessage<AckRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 17);
+  messageDesc(file_tapedeck_v1_pubsub, 18);
 
 /**
  * AckUpTo acknowledges all of a partition's messages below next_offset (ordered mode).
@@ -969,7 +1021,7 @@ export type AckUpTo = Message$1<"tapedeck.v1.AckUpTo"> & {
  * Use `create(AckUpToSchema)` to create a new message.
  */
 export const AckUpToSchema: GenMessage<AckUpTo> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 18);
+  messageDesc(file_tapedeck_v1_pubsub, 19);
 
 /**
  * AckOffsets acknowledges individual messages.
@@ -1003,7 +1055,7 @@ export type AckOffsets = Message$1<"tapedeck.v1.AckOffsets"> & {
  * Use `create(AckOffsetsSchema)` to create a new message.
  */
 export const AckOffsetsSchema: GenMessage<AckOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 19);
+  messageDesc(file_tapedeck_v1_pubsub, 20);
 
 /**
  * @generated from message tapedeck.v1.AckResponse
@@ -1022,7 +1074,7 @@ export type AckResponse = Message$1<"tapedeck.v1.AckResponse"> & {
  * Use `create(AckResponseSchema)` to create a new message.
  */
 export const AckResponseSchema: GenMessage<AckResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 20);
+  messageDesc(file_tapedeck_v1_pubsub, 21);
 
 /**
  * AckResult is one partition's outcome.
@@ -1053,7 +1105,7 @@ export type AckResult = Message$1<"tapedeck.v1.AckResult"> & {
  * Use `create(AckResultSchema)` to create a new message.
  */
 export const AckResultSchema: GenMessage<AckResult> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 21);
+  messageDesc(file_tapedeck_v1_pubsub, 22);
 
 /**
  * DeliveredOffsets identifies delivered messages of one partition.
@@ -1084,7 +1136,7 @@ export type DeliveredOffsets = Message$1<"tapedeck.v1.DeliveredOffsets"> & {
  * Use `create(DeliveredOffsetsSchema)` to create a new message.
  */
 export const DeliveredOffsetsSchema: GenMessage<DeliveredOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 22);
+  messageDesc(file_tapedeck_v1_pubsub, 23);
 
 /**
  * @generated from message tapedeck.v1.NackRequest
@@ -1149,7 +1201,7 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
  * Use `create(NackRequestSchema)` to create a new message.
  */
 export const NackRequestSchema: GenMessage<NackRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 23);
+  messageDesc(file_tapedeck_v1_pubsub, 24);
 
 /**
  * @generated from message tapedeck.v1.NackResponse
@@ -1162,7 +1214,7 @@ export type NackResponse = Message$1<"tapedeck.v1.NackResponse"> & {
  * Use `create(NackResponseSchema)` to create a new message.
  */
 export const NackResponseSchema: GenMessage<NackResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 24);
+  messageDesc(file_tapedeck_v1_pubsub, 25);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseRequest
@@ -1210,7 +1262,7 @@ export type ExtendLeaseRequest = Message$1<"tapedeck.v1.ExtendLeaseRequest"> & {
  * Use `create(ExtendLeaseRequestSchema)` to create a new message.
  */
 export const ExtendLeaseRequestSchema: GenMessage<ExtendLeaseRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 25);
+  messageDesc(file_tapedeck_v1_pubsub, 26);
 
 /**
  * MemberReport tells the coordinator which handlers it need not wait for.
@@ -1245,7 +1297,7 @@ export type MemberReport = Message$1<"tapedeck.v1.MemberReport"> & {
  * Use `create(MemberReportSchema)` to create a new message.
  */
 export const MemberReportSchema: GenMessage<MemberReport> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 26);
+  messageDesc(file_tapedeck_v1_pubsub, 27);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseResponse
@@ -1264,7 +1316,7 @@ export type ExtendLeaseResponse = Message$1<"tapedeck.v1.ExtendLeaseResponse"> &
  * Use `create(ExtendLeaseResponseSchema)` to create a new message.
  */
 export const ExtendLeaseResponseSchema: GenMessage<ExtendLeaseResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 27);
+  messageDesc(file_tapedeck_v1_pubsub, 28);
 
 /**
  * Assignment says which messages a member may handle.
@@ -1314,7 +1366,7 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema: GenMessage<Assignment> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 28);
+  messageDesc(file_tapedeck_v1_pubsub, 29);
 
 /**
  * AssignedPartition is one partition of an assignment.
@@ -1355,7 +1407,7 @@ export type AssignedPartition = Message$1<"tapedeck.v1.AssignedPartition"> & {
  * Use `create(AssignedPartitionSchema)` to create a new message.
  */
 export const AssignedPartitionSchema: GenMessage<AssignedPartition> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 29);
+  messageDesc(file_tapedeck_v1_pubsub, 30);
 
 /**
  * @generated from message tapedeck.v1.SeekRequest
@@ -1427,7 +1479,7 @@ export type SeekRequest = Message$1<"tapedeck.v1.SeekRequest"> & {
  * Use `create(SeekRequestSchema)` to create a new message.
  */
 export const SeekRequestSchema: GenMessage<SeekRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 30);
+  messageDesc(file_tapedeck_v1_pubsub, 31);
 
 /**
  * SeekOffsets lists target offsets by partition.
@@ -1446,7 +1498,7 @@ export type SeekOffsets = Message$1<"tapedeck.v1.SeekOffsets"> & {
  * Use `create(SeekOffsetsSchema)` to create a new message.
  */
 export const SeekOffsetsSchema: GenMessage<SeekOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 31);
+  messageDesc(file_tapedeck_v1_pubsub, 32);
 
 /**
  * SeekOffset is the target offset for one partition.
@@ -1470,7 +1522,7 @@ export type SeekOffset = Message$1<"tapedeck.v1.SeekOffset"> & {
  * Use `create(SeekOffsetSchema)` to create a new message.
  */
 export const SeekOffsetSchema: GenMessage<SeekOffset> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 32);
+  messageDesc(file_tapedeck_v1_pubsub, 33);
 
 /**
  * @generated from message tapedeck.v1.SeekResponse
@@ -1492,7 +1544,7 @@ export type SeekResponse = Message$1<"tapedeck.v1.SeekResponse"> & {
  * Use `create(SeekResponseSchema)` to create a new message.
  */
 export const SeekResponseSchema: GenMessage<SeekResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 33);
+  messageDesc(file_tapedeck_v1_pubsub, 34);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionRequest
@@ -1514,7 +1566,7 @@ export type LeaveSubscriptionRequest = Message$1<"tapedeck.v1.LeaveSubscriptionR
  * Use `create(LeaveSubscriptionRequestSchema)` to create a new message.
  */
 export const LeaveSubscriptionRequestSchema: GenMessage<LeaveSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 34);
+  messageDesc(file_tapedeck_v1_pubsub, 35);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionResponse
@@ -1527,7 +1579,7 @@ export type LeaveSubscriptionResponse = Message$1<"tapedeck.v1.LeaveSubscription
  * Use `create(LeaveSubscriptionResponseSchema)` to create a new message.
  */
 export const LeaveSubscriptionResponseSchema: GenMessage<LeaveSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 35);
+  messageDesc(file_tapedeck_v1_pubsub, 36);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerRequest
@@ -1565,7 +1617,7 @@ export type OpenProducerRequest = Message$1<"tapedeck.v1.OpenProducerRequest"> &
  * Use `create(OpenProducerRequestSchema)` to create a new message.
  */
 export const OpenProducerRequestSchema: GenMessage<OpenProducerRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 36);
+  messageDesc(file_tapedeck_v1_pubsub, 37);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerResponse
@@ -1587,7 +1639,7 @@ export type OpenProducerResponse = Message$1<"tapedeck.v1.OpenProducerResponse">
  * Use `create(OpenProducerResponseSchema)` to create a new message.
  */
 export const OpenProducerResponseSchema: GenMessage<OpenProducerResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 37);
+  messageDesc(file_tapedeck_v1_pubsub, 38);
 
 /**
  * PubSubService publishes, delivers and acknowledges messages. Any node accepts any

@@ -73,6 +73,10 @@ func drawWithStore(s *random.Stream, o *Options) {
 	}
 	if l.Compact > 0 && o.Objects.LocalRetention > 0 && s.IntN(3) > 0 {
 		l.MinLag = o.Objects.LocalRetention + 4*time.Second // messages are evicted before they are compacted
+		// In a very short list, the oldest segment keeps being merged with newer ones, and never reaches the lag.
+		if o.Limits.MaxSegments != 0 {
+			o.Limits.MaxSegments = max(o.Limits.MaxSegments, 16)
+		}
 	}
 }
 

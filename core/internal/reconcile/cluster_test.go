@@ -23,6 +23,7 @@ const (
 
 // cluster runs a reconciler against the real metadata state machine. A move takes a second.
 type cluster struct {
+	warnings string // that the reconciler has logged
 	group.Host
 	t          rapid.TB
 	machine    *meta.Machine
@@ -64,7 +65,11 @@ func newEmptyCluster(t rapid.TB, version compat.Version, nodes int, racks []stri
 	for i := range nodes {
 		f.Nodes = append(f.Nodes, testNode(i))
 	}
-	c := &cluster{t: t, machine: meta.New(f), racks: racks, reconciler: reconcile.New(repairAfter, t.Logf, t.Logf)}
+	c := &cluster{t: t, machine: meta.New(f), racks: racks}
+	c.reconciler = reconcile.New(repairAfter, t.Logf, func(format string, args ...any) {
+		t.Logf(format, args...)
+		c.warnings += fmt.Sprintf(format+"\n", args...)
+	})
 	c.cat = c.machine.Catalog()
 	return c
 }

@@ -142,7 +142,7 @@ func (r *Reconciler) logProgress(starting bool) {
 		r.moving = false
 		r.info("rebalancing finished")
 	}
-	i := slices.IndexFunc(s.Moves, func(m call.MoveStatus) bool { return m.State == call.MoveBlocked })
+	i := slices.IndexFunc(s.Moves, r.needsWarning)
 	if i < 0 || s.Paused {
 		r.warnAt = r.now.Add(r.settleTime())
 	} else if m := s.Moves[i]; r.now >= r.warnAt {
@@ -150,6 +150,14 @@ func (r *Reconciler) logProgress(starting bool) {
 		r.warn("%d moves are blocked, such as %s (%s): %s; list them with: "+
 			"tapedeck cluster rebalance --dry-run", s.Blocked, m.Name, m.Reason, m.Blocker)
 	}
+}
+
+// needsWarning reports whether a move is blocked in a way that the operator should act on. The plan says early that an
+// unreachable node could not be replaced, but that node may be back before it counts as failed.
+func (r *Reconciler) needsWarning(m call.MoveStatus) bool {
+	mayReturn := func(n *model.Node) bool { return n.ID == m.From && !evacuating(n) }
+	isForecast := m.Blocker == noSpareNode && slices.ContainsFunc(r.cat.Nodes(), mayReturn)
+	return m.State == call.MoveBlocked && !isForecast
 }
 
 // Status computes the current plan and starts nothing.

@@ -8,16 +8,20 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
+
+// partitionLookupTime keeps an unavailable partition from delaying the fetch of another.
+const partitionLookupTime = 2 * time.Second
 
 type fetchCmd struct {
 	Flags
 	formatFlag
 	Topic     string        `arg:"" help:"Topic to read, or a position such as logs/0@17."`
 	Partition uint32        `help:"Partition to read." default:"0" env:"-"`
-	Offset    offsetFlag    `help:"First offset to read, or a position such as 0/17." default:"0"`
+	Offset    offsetFlag    `help:"First offset, or a position such as 0/17. Omit it for the oldest message." default:"0"`
 	Max       int           `help:"Maximum number of messages to print." default:"100" least:"1"`
 	Wait      time.Duration `help:"Time to wait for the first message (default: do not wait)."`
 }
@@ -46,6 +50,11 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 		if err != nil {
 			return err
 		}
+		isPosition := start.topic != c.Topic || c.Offset.isPosition
+		if !isPosition && !onCommandLine(line, "partition") {
+			notePartitions(ctx, std, cl, start.topic)
+		}
+		hasOffset := isPosition || start.offset != 0 || onCommandLine(line, "offset")
 		write, stop := c.messageWriter(std)
 		defer stop()
 		next := start.offset
@@ -57,6 +66,13 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 			r, err := cl.Fetch(ctx, client.FetchRequest{
 				Topic: start.topic, Partition: start.partition, Offset: next, MaxMessages: uint32(min(left, 1000)), Wait: wait,
 			})
+			e, _ := errors.AsType[*client.Error](err)
+			isDeleted := e != nil && e.Reason == client.ReasonOffsetTooOld && e.Start > next
+			if isDeleted && !hasOffset && left == c.Max {
+				std.Notef("the messages below offset %d were deleted; starting there", e.Start)
+				start.offset, next = e.Start, e.Start
+				continue
+			}
 			if err != nil {
 				return err
 			}
@@ -75,6 +91,21 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 		}
 		return nil
 	})
+}
+
+// notePartitions says that a fetch without a partition reads only a part of the topic.
+func notePartitions(ctx context.Context, std *cli.Stdio, cl *client.Client, topic string) {
+	// The fetch reports a missing topic, and can succeed where this lookup fails.
+	ctx, cancel := context.WithTimeout(ctx, partitionLookupTime)
+	defer cancel()
+	t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
+	switch {
+	case err != nil:
+		std.Notef("reading only partition 0; choose another with --partition")
+	case len(t.GetPartitions()) > 1:
+		std.Notef("reading only partition 0 of %d; choose another with --partition, or read all with: "+
+			"tapedeck tail %s --from earliest", len(t.GetPartitions()), topic)
+	}
 }
 
 // continuation returns the argument that reads on from next, in the form in which the start was given.

@@ -10,8 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// In ordered mode, a response can be stale: it may predate a seek or a nack, repeat messages after a failover, or follow
-// one that never arrived. Acks are cumulative, so accepting it could ack messages that no handler has seen.
+// In ordered mode, a response can be stale: it may predate a seek or a nack, repeat messages after a failover, or
+// follow one that never arrived. Acks are cumulative, so accepting it could ack messages that no handler has seen.
 //
 // The coordinator therefore says what each response continues. The consumer accepts a partition's messages if they
 // continue what it has, and otherwise pulls again from the cursors:

@@ -65,8 +65,8 @@ func pubsubEnvironment() []string {
 
 // createThroughPubsub creates the subscription "work" of a project that is named like the topic.
 func (c *testCase) createThroughPubsub(exactlyOnce bool) {
-	body := fmt.Sprintf(`{"topic": "projects/_/topics/%s", "enableMessageOrdering": true, "enableExactlyOnceDelivery": %t}`,
-		c.topic, exactlyOnce)
+	body := fmt.Sprintf(`{"topic": "projects/_/topics/%s", "enableMessageOrdering": true,
+		"enableExactlyOnceDelivery": %t}`, c.topic, exactlyOnce)
 	url := fmt.Sprintf("http://%s/v1/projects/%s/subscriptions/work", c.balancer.Addr(), c.topic)
 	c.await("the subscription exists", func() bool {
 		request := must(http.NewRequestWithContext(c.t.Context(), http.MethodPut, url, strings.NewReader(body)))(c.t)

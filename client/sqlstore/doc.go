@@ -24,9 +24,12 @@
 //     ErrFenced, its transaction is rolled back, and nothing is acked.
 //   - Nothing is left out in silence: when the broker's cursor is ahead of the row,
 //     as after the database came back from a backup, what lies between is fetched
-//     and applied first. Where the broker leaves messages out on purpose, by a
-//     filter or to a dead-letter topic, the row follows the broker. It passes
-//     the gaps of a compacted topic once a fetch has shown that they are empty.
+//     and applied first, also in a partition without new messages.
+//     Where the broker leaves messages out on purpose, by a filter or to a
+//     dead-letter topic, the row follows the broker. It passes the gaps of a
+//     compacted topic once a fetch has shown that they are empty.
+//   - The first Run writes a row for every partition, so that any later backup
+//     says where each one stood. Rows with a negative partition record that.
 //   - Rows name the subscription's id. One that was deleted and made again under
 //     its name does not go on with them: that is ErrReplaced.
 //

@@ -48,6 +48,9 @@ func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store
 // not committed comes again, so Run may be called again. A member that is fenced
 // joins again by itself. Of options, WithConcurrency lets partitions be worked on
 // side by side, each in a transaction of its own.
+//
+// Before it joins, Run applies the messages of all partitions that the broker has passed
+// and the database lacks, as after a restore. It checks for them every ten seconds.
 func (s *Store) Run(ctx context.Context, c *client.Client, f Handler, opts ...client.SubscriberOption) error {
 	for fenced := 0; ; {
 		w := &worker{s: s, c: c, f: f, applied: map[uint32]uint64{}}
@@ -55,6 +58,8 @@ func (s *Store) Run(ctx context.Context, c *client.Client, f Handler, opts ...cl
 		switch {
 		case ctx.Err() != nil:
 			return nil
+		case errors.Is(err, errBehind):
+			continue
 		case !errors.Is(err, ErrFenced):
 			return err
 		}
@@ -84,13 +89,16 @@ func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error 
 	if err != nil {
 		return err
 	}
-	if err := w.look(ctx); err != nil {
+	if err := w.catchUp(ctx); err != nil {
 		return err
 	}
 	// Only the handler's own error counts an attempt. Any other error cancels the context
 	// first, so that an unreachable database does not dead-letter messages.
 	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer cancel(nil)
+	watching.Go(func() { cancel(w.watch(ctx)) })
 	var failed atomic.Pointer[client.Message]
 	handler := w.f
 	w.f = func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
@@ -112,16 +120,16 @@ func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error 
 
 // look asks whether the broker leaves messages out on purpose, and whether the
 // subscription is still the one of the rows.
-func (w *worker) look(ctx context.Context) error {
+func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse, error) {
 	r, err := w.c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: w.s.cfg.Subscription})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if r.GetSubscriptionId() != w.s.cfg.SubscriptionID {
-		return fmt.Errorf("subscription %s: %w", w.s.cfg.Subscription, ErrReplaced)
+		return nil, fmt.Errorf("subscription %s: %w", w.s.cfg.Subscription, ErrReplaced)
 	}
 	w.follows.Store(r.GetFilter() != "" || r.GetDeadLetterTopic() != "")
-	return nil
+	return r, nil
 }
 
 func (w *worker) handle(ctx context.Context, m *client.Message) error {
@@ -133,7 +141,7 @@ func (w *worker) handle(ctx context.Context, m *client.Message) error {
 	if !errors.As(err, &gap) {
 		return err
 	}
-	if err := w.look(ctx); err != nil { // a filter may be new
+	if _, err := w.look(ctx); err != nil { // a filter may be new
 		return err
 	}
 	if !w.follows.Load() {
@@ -185,6 +193,8 @@ func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) (uin
 			continue
 		case err != nil:
 			return 0, fmt.Errorf("fetch partition %d from offset %d, which was not applied: %w", to.Partition, from, err)
+		case len(r.Messages) == 0 && r.Next >= to.Offset: // the log ends with a gap
+			return from, nil
 		case len(r.Messages) == 0:
 			return 0, fmt.Errorf("partition %d: offset %d was not applied and cannot be read now", to.Partition, from)
 		}
@@ -192,11 +202,14 @@ func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) (uin
 			if m.Offset >= to.Offset {
 				return from, nil
 			}
+			if m.Offset < from {
+				continue
+			}
 			m.Generation = to.Generation
 			if err := w.apply(ctx, m, from); err != nil {
 				return 0, err
 			}
-			from = m.Offset + 1
+			from = max(m.Offset+1, w.below(m.Partition)) // another member may fill the same gap
 		}
 	}
 	return from, nil
@@ -207,7 +220,12 @@ func (w *worker) skip(ctx context.Context, m *client.Message, from, to uint64) e
 	if told := w.s.cfg.Skipped; told != nil {
 		told(m.Partition, from, to)
 	}
+	return w.pass(ctx, m, 0, to)
+}
+
+// pass moves the row of a message's partition over [from, to), which has nothing to apply.
+func (w *worker) pass(ctx context.Context, m *client.Message, from, to uint64) error {
 	last := &client.Message{Topic: m.Topic, Partition: m.Partition, Offset: to - 1, Generation: m.Generation}
-	_, _, err := w.s.apply(ctx, last, func(context.Context, *sql.Tx, *client.Message) error { return nil }, 0)
+	_, _, err := w.s.apply(ctx, last, func(context.Context, *sql.Tx, *client.Message) error { return nil }, from)
 	return err
 }

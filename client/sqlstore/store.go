@@ -49,7 +49,8 @@ type Config struct {
 	Numbered       bool           // the driver wants $1 and not ?: PostgreSQL
 	Tx             *sql.TxOptions // of each transaction
 	// Skipped is told of ranges [from, to) that retention took before they were
-	// applied; of one range perhaps again after a crash.
+	// applied; of one range perhaps again after a crash. It is also told of those that a subscription
+	// from the earliest message had passed before Run first used the table, unless Forget was called.
 	Skipped func(partition uint32, from, to uint64)
 }
 
@@ -73,6 +74,7 @@ type Store struct {
 	topic string
 
 	create, move, read, insert, claim, forget string
+	readAll, removeUnused, probe              string
 }
 
 var tableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`)
@@ -109,6 +111,10 @@ func New(db *sql.DB, cfg Config) (*Store, error) {
 		" VALUES (?, ?, ?, ?, ?)")
 	s.claim = s.query("UPDATE @ SET generation = ?" + row + " AND generation < ?")
 	s.forget = s.query("DELETE FROM @ WHERE subscription = ?")
+	s.readAll = s.query("SELECT part, subscription_id, next_offset, generation FROM @ WHERE subscription = ?")
+	s.removeUnused = s.query("DELETE FROM @ WHERE subscription = ? AND generation = 0" +
+		" AND (subscription_id <> ? OR part = ?)")
+	s.probe = s.query("SELECT next_offset FROM @ WHERE 1 = 0")
 	return s, nil
 }
 
@@ -129,19 +135,27 @@ func (s *Store) query(text string) string {
 	return b.String()
 }
 
-// Init creates the table if it is not there.
+// Init creates the table if it is not there. Several processes may call it at once.
 func (s *Store) Init(ctx context.Context) error {
-	if _, err := s.db.ExecContext(ctx, s.create); err != nil {
+	return retryRace(ctx, func() error {
+		_, err := s.db.ExecContext(ctx, s.create)
+		// Despite IF NOT EXISTS, PostgreSQL fails all but one of the statements that run at once.
+		if err == nil || s.hasTable(ctx) {
+			return nil
+		}
 		return fmt.Errorf("create table %s: %w", s.cfg.Table, err)
-	}
-	return nil
+	})
+}
+
+func (s *Store) hasTable(ctx context.Context) bool {
+	return errors.Is(s.db.QueryRowContext(ctx, s.probe).Scan(new(int64)), sql.ErrNoRows)
 }
 
 // Next is the offset of the next message to apply of a partition; not ok: none
 // was applied yet, it begins where the broker says.
 func (s *Store) Next(ctx context.Context, partition uint32) (next uint64, ok bool, err error) {
-	at, err := s.readRow(ctx, s.db, partition)
-	if err != nil || at == nil {
+	at, err := s.readRow(ctx, s.db, int64(partition))
+	if err != nil || at == nil || at.generation == 0 {
 		return 0, false, err
 	}
 	return uint64(at.next), true, nil
@@ -154,7 +168,7 @@ func (s *Store) Forget(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, s.forget, s.cfg.Subscription); err != nil {
 		return fmt.Errorf("remove the rows of %s: %w", s.cfg.Subscription, err)
 	}
-	return nil
+	return s.insertUnused(ctx, tx, partForgotten, 0)
 }
 
 // Apply applies a message of a subscription, unless it was applied before; with
@@ -213,7 +227,10 @@ func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over 
 
 // settle finds out why the row was not at the message.
 func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over uint64) (Outcome, uint64, error) {
-	at, err := s.readRow(ctx, tx, m.Partition)
+	at, err := s.readRow(ctx, tx, int64(m.Partition))
+	if err == nil && at == nil {
+		at, err = s.addLaterPartition(ctx, tx, m.Partition)
+	}
 	switch {
 	case err != nil:
 		return 0, 0, err
@@ -231,7 +248,7 @@ func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over 
 			m.Partition, m.Offset, m.Generation, at.generation, ErrFenced)
 	case at.next > int64(m.Offset):
 		return Repeated, uint64(at.next), s.claimRow(ctx, tx, m, at)
-	case at.next == int64(m.Offset):
+	case at.next == int64(m.Offset) && at.generation != 0: // addLaterPartition's row has not changed
 		return 0, 0, errAgain
 	case uint64(at.next) < over:
 		return 0, 0, &GapError{m.Partition, uint64(at.next), m.Offset}
@@ -279,9 +296,9 @@ type querier interface {
 }
 
 // readRow is nil if there is no row.
-func (s *Store) readRow(ctx context.Context, q querier, partition uint32) (*rowState, error) {
+func (s *Store) readRow(ctx context.Context, q querier, partition int64) (*rowState, error) {
 	var at rowState
-	err := q.QueryRowContext(ctx, s.read, s.cfg.Subscription, int64(partition)).
+	err := q.QueryRowContext(ctx, s.read, s.cfg.Subscription, partition).
 		Scan(&at.id, &at.next, &at.generation)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):

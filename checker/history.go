@@ -137,7 +137,7 @@ type (
 
 		Cursor model.Offset `json:"cursor"` // result
 	}
-	// Leave ends a member's session.
+	// Leave ends a member's session, or starts that by returning the messages that it will not handle.
 	Leave struct {
 		Subscription string         `json:"subscription"`
 		Member       model.MemberID `json:"member"`

@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -24,11 +27,26 @@ func invokeHeartbeat(ctx context.Context, n *node, r *call.MemberHeartbeat) (cal
 	for _, id := range r.Report.Released {
 		req.Report.Released = append(req.Report.Released, uint64(id))
 	}
+	req.Report.Drain = fromDrain(r.Report.Drain)
 	resp, err := n.pubsub.ExtendLease(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	return &call.MemberHeartbeatResult{Assignment: toAssignment(resp.GetAssignment())}, nil
+}
+
+func fromDrain(d *call.Drain) *tapedeckv1.MemberDrain {
+	if d == nil {
+		return nil
+	}
+	out := &tapedeckv1.MemberDrain{
+		Started:   timestamppb.New(time.Unix(0, int64(d.Started))),
+		Unstarted: deliveredOffsets(d.Unstarted, d.Deliveries),
+	}
+	for _, p := range d.Busy {
+		out.BusyPartitions = append(out.BusyPartitions, uint32(p))
+	}
+	return out
 }
 
 func toAssignment(a *tapedeckv1.Assignment) *call.Assignment {

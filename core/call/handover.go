@@ -35,6 +35,8 @@ type MemberReport struct {
 	Stale []model.Partition
 	// Released lists the handovers for which no handler runs and all acks have been answered.
 	Released []HandoverID
+	// Drain is nil unless the member is stopping. The gateway drops it before cluster version 6.
+	Drain *Drain
 }
 
 // HandoverID names one attempt to move a partition. The coordinator can give an attempt up, and a late release of that

@@ -274,7 +274,7 @@ func coordinatorRequests() []row {
 		{call: is[Heartbeat](), kind: 41, since: v1, response: is[Empty](),
 			effect: updatesSession, repeatable: always, wait: noWait},
 		{call: is[ReportMember](), kind: 151, since: compat.V5, response: is[Assignment](),
-			effect: updatesSession, repeatable: always, wait: noWait},
+			effect: updatesSession, repeatable: always, wait: noWait, fields: reportMemberFields()},
 		{call: is[Leave](), kind: 40, since: v1, response: is[Empty](),
 			effect: updatesSession, repeatable: always, wait: noWait},
 		// A repeated seek would undo the acks that followed the first one.

@@ -20,7 +20,11 @@ func (g *Gateway) memberHeartbeat(rq *request, c *call.MemberHeartbeat) {
 			g.extendWithoutReport(rq, s, req, &call.MemberHeartbeatResult{})
 			return
 		}
-		askFor(g, rq, s.Coordinator, &call.ReportMember{ExtendLeases: *req, Report: c.Report}, func(a *call.Assignment) {
+		report := &call.ReportMember{ExtendLeases: *req, Report: c.Report}
+		if compat.Active(g.h.Catalog()) < compat.V6 {
+			report.Report.Drain = nil // the member keeps its messages until it leaves
+		}
+		askFor(g, rq, s.Coordinator, report, func(a *call.Assignment) {
 			g.reply(rq, &call.MemberHeartbeatResult{Assignment: a}, nil)
 		})
 	})

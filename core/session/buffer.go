@@ -28,6 +28,9 @@ func (c *Consumer) dropFromBuffer(which func(*Delivery) bool) {
 
 // hasRoomForPull reports whether the responses to the open pulls and to one more fit into MaxBufferedBytes.
 func (c *Consumer) hasRoomForPull() bool {
+	if c.drainStopsPulls() {
+		return false
+	}
 	pulls := 1 + len(c.overlap.ahead)
 	if c.pull.id != 0 {
 		pulls++

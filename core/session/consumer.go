@@ -80,9 +80,6 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	c.Wait = max(c.Wait, 0)
 	c.AckInterval = max(c.AckInterval, 0)
 	c.LowMark = min(max(c.LowMark, c.Concurrency), c.MaxBuffered)
-	if c.controlsFlow() { // a partition gets more only when its messages are acked
-		c.AckMessages = min(c.AckMessages, c.reservedMessages())
-	}
 	return c
 }
 
@@ -168,8 +165,8 @@ type Consumer struct {
 
 	heldBytes   int // of the messages that held counts
 	pulledBytes int // of the messages of the last response
-	// messageBytes is the largest average message size of a range since the buffer was last empty.
-	messageBytes int
+	flow        flow
+	drain       *drain // nil before Drain
 }
 
 // track is what a consumer knows about one partition. A run is a stretch of
@@ -330,7 +327,7 @@ func (c *Consumer) advance(now model.Mono, t *track) {
 	t.handed = t.handed[n:]
 	c.unacked += n
 	c.ackDue = min(c.ackDue, now.Add(c.cfg.AckInterval))
-	if c.unacked >= c.cfg.AckMessages {
+	if c.unacked >= c.ackMessages() {
 		c.ackDue = now
 	}
 }

@@ -1,46 +1,82 @@
 package session
 
-import "github.com/tapedeck/tapedeck/core/call"
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // An ordered consumer with several handlers has the coordinator reserve a part of its buffer for each of them. A stuck
 // partition then cannot fill the buffer, and the consumer must keep pulling for the others while most of it is in use.
 
 func (c *ConsumerConfig) controlsFlow() bool { return c.Handover && !c.Shared && c.Concurrency > 1 }
 
-// reservedMessages is the least that the coordinator reserves for a partition, unless messages are large.
-func (c *ConsumerConfig) reservedMessages() int { return max(1, c.MaxBuffered/(2*c.Concurrency)) }
+// reservedMessages is the least that the coordinator reserves for a partition, in a buffer of that many messages.
+func (c *ConsumerConfig) reservedMessages(buffer int) int { return max(1, buffer/(2*c.Concurrency)) }
 
 // isBufferLow reports whether the free part of the buffer is worth a pull.
 func (c *Consumer) isBufferLow() bool {
 	if c.cfg.controlsFlow() {
-		return c.cfg.MaxBuffered-c.held >= c.cfg.reservedMessages()
+		return c.cfg.MaxBuffered-c.held >= c.cfg.reservedMessages(c.cfg.MaxBuffered)
 	}
 	return c.held < c.cfg.LowMark
 }
 
+// flow turns the limit on the buffer's bytes into the number of messages that the coordinator divides.
+type flow struct {
+	messageBytes map[model.Partition]int // the average of the partition's last range
+	reserved     int                     // messages per partition, as of the last pull
+}
+
 // noteMessageSizes precedes the arrival of a response.
 func (c *Consumer) noteMessageSizes(r *decodedPull) {
-	if !c.cfg.controlsFlow() || len(r.all) == 0 {
+	if !c.cfg.controlsFlow() {
 		return
 	}
-	if c.held == 0 {
-		c.messageBytes = 0
+	if c.flow.messageBytes == nil {
+		c.flow.messageBytes = map[model.Partition]int{}
 	}
 	for _, ds := range r.ranges {
+		if len(ds) == 0 {
+			continue
+		}
 		bytes := 0
 		for i := range ds {
 			bytes += ds[i].Message.Size()
 		}
-		c.messageBytes = max(c.messageBytes, bytes/max(len(ds), 1))
+		c.flow.messageBytes[ds[0].Partition] = bytes / len(ds)
 	}
 }
 
+// fittingMessages returns the size of the buffer, if the partitions in it go on with messages like their last ones.
+func (c *Consumer) fittingMessages() int {
+	// The coordinator applies the result to all partitions, so a few large messages must not lower it.
+	if c.heldBytes < c.cfg.MaxBufferedBytes/4 {
+		return c.cfg.MaxBuffered
+	}
+	largest := 1
+	for _, t := range c.order {
+		if len(t.handed) > 0 {
+			largest = max(largest, c.flow.messageBytes[t.partition])
+		}
+	}
+	// The last quarter of the bytes is the room that a pull needs for its response.
+	return max(1, min(c.cfg.MaxBuffered, c.cfg.MaxBufferedBytes/4*3/largest))
+}
+
+// flowControl returns the limits of a pull that is being sent.
 func (c *Consumer) flowControl() call.FlowControl {
 	if !c.cfg.controlsFlow() {
 		return call.FlowControl{}
 	}
-	// The last quarter of the bytes is the room that a pull needs for its response.
-	fitting := c.cfg.MaxBufferedBytes / 4 * 3 / max(c.messageBytes, 1)
-	buffer := max(1, min(c.cfg.MaxBuffered, fitting))
+	buffer := c.fittingMessages()
+	c.flow.reserved = c.cfg.reservedMessages(buffer)
 	return call.FlowControl{Buffer: uint32(buffer), Concurrency: uint32(min(c.cfg.Concurrency, c.cfg.MaxBuffered))}
+}
+
+// ackMessages is the number of processed messages that make an ordered ack due at once.
+func (c *Consumer) ackMessages() int {
+	if c.flow.reserved == 0 {
+		return c.cfg.AckMessages
+	}
+	return min(c.cfg.AckMessages, c.flow.reserved) // a partition gets more only when its messages are acked
 }

@@ -25,7 +25,7 @@ func (c *Consumer) beatReady() model.Mono {
 	if c.leaving || c.member == "" || c.ousted || c.beat.id != 0 {
 		return model.Never
 	}
-	if c.beatNow || c.hasRelease() {
+	if c.beatNow || c.hasRelease() || c.canDrainMore() {
 		return c.beat.at
 	}
 	return max(c.beat.at, c.lastBeat.Add(c.cfg.SessionTimeout/3))
@@ -50,6 +50,7 @@ func (c *Consumer) sendHeartbeat(now model.Mono) Send {
 		return c.send(c.beat.id, c.cfg.TryTimeout, &r)
 	}
 	c.heartbeat.report = c.report()
+	c.heartbeat.report.Drain = c.reportDrain()
 	// A short timeout leaves time to try another node before the handlers must stop.
 	timeout := min(c.cfg.TryTimeout, max(c.cfg.SessionTimeout/3, minHeartbeatTimeout))
 	return c.send(c.beat.id, timeout, &call.MemberHeartbeat{ExtendLease: r, Report: c.heartbeat.report})

@@ -179,9 +179,11 @@ func (m *Machine) memberTerms(h host.Group, st *subscription, id model.MemberID,
 	if inFlight > 0 {
 		t.member = min(t.member, uint64(inFlight))
 	}
-	if st.pause.on {
+	s := ls.sessions[id]
+	isDraining := s != nil && s.drain != nil
+	if st.pause.on || isDraining {
 		t.quota = 0
-	} else if s := ls.sessions[id]; s != nil {
+	} else if s != nil {
 		t.quota = ls.gate.Quota(h.Now(), s.lastProbe)
 	}
 	return t

@@ -76,6 +76,9 @@ func (s *session) takeOver(h host.Group, st *subscription, d delivery, req *call
 			d.processChanged(req.Member) // the new process knows nothing of the old one's pulls
 		}
 		s.started = req.Started
+		if s.drain != nil && s.drain.started != req.Started {
+			s.drain = nil
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -17,7 +18,7 @@ import (
 
 // serveReport extends a member's leases, and responds with its assignment.
 func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ReportMember) {
-	if err := checkExtension(req.Extension); err != nil {
+	if err := cmp.Or(checkExtension(req.Extension), checkDrain(req.Report.Drain)); err != nil {
 		m.finish(h, w, nil, err)
 		return
 	}
@@ -43,8 +44,9 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	ls.sessions[req.Member].reports = true
 	d := m.delivery(st)
 	assignment.Partitions = d.report(h, req, &t)
+	m.noteDrain(h, st, ls.sessions[req.Member], req)
 	m.finishExtend(h, w, st, extended.entry, assignment)
-	if d.awaitsMembers() {
+	if d.awaitsMembers() || req.Report.Drain != nil {
 		m.advance(h, st.id)
 	}
 }

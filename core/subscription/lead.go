@@ -85,6 +85,7 @@ type session struct {
 	inherited bool
 	client    call.ClientInfo // of its latest pull
 	lastProbe uint64          // see breaker.Gate.Quota
+	drain     *drain          // nil unless the member is stopping
 	progress
 }
 

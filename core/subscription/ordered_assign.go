@@ -111,6 +111,7 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 	members := slices.SortedFunc(slices.Values(d.st.members), func(a, b member) int {
 		return cmp.Compare(a.joined, b.joined)
 	})
+	members = slices.DeleteFunc(members, d.givesUpPartitions)
 	index := make(map[model.MemberID]int, len(members))
 	for i, mb := range members {
 		index[mb.id] = i
@@ -118,8 +119,8 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 	owners := make([]int, len(d.st.partitions))
 	for p := range d.st.partitions {
 		owners[p] = -1
-		if o := d.st.partitions[p].owner; o != "" {
-			owners[p] = index[o]
+		if i, stays := index[d.st.partitions[p].owner]; stays {
+			owners[p] = i
 		}
 	}
 	certain := now >= d.m.lead.since.Add(ackDeadline)
@@ -133,7 +134,7 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 		mem := d.at(model.Partition(p))
 		if !give[p] {
 			mem.handover = handover{}
-			if owners[p] == -1 {
+			if owners[p] == -1 && !d.isKeptByDrain(model.Partition(p)) {
 				free = append(free, p)
 			}
 			d.inheriting = d.inheriting || !certain && mem.inheritedOwner

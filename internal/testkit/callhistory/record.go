@@ -82,6 +82,10 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.LeaveSubscription:
 		i := r.begin(client, checker.Op{Leave: &checker.Leave{Subscription: c.Subscription, Member: c.Member}})
 		return func(_ call.ClientResult, err *model.Error) { r.end(i, err) }
+	case *call.MemberHeartbeat: // a drain is the start of a leave, and returns messages in the same way
+		if drain := c.Report.Drain; drain != nil && len(drain.Unstarted) > 0 {
+			return r.Invoke(client, &call.LeaveSubscription{Subscription: c.Subscription, Member: c.Member}, partitions)
+		}
 	case *call.ExtendLease: // of several messages the answer speaks of some
 		if len(c.Offsets) == 1 && len(c.Deliveries) == 1 && c.Extension == 0 {
 			i := r.begin(client, checker.Op{Extend: &checker.Extend{Subscription: c.Subscription, Member: c.Member,

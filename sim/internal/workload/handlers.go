@@ -194,6 +194,11 @@ func (c *consumer) leave() {
 		c.session.Leave(c.now())
 	} else {
 		c.handlers.leaving = true
+		var running []session.Delivery
+		for _, handler := range c.handlers.running {
+			running = append(running, handler.d)
+		}
+		c.session.Drain(running)
 	}
 	c.pump()
 }

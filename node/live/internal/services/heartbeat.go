@@ -37,7 +37,23 @@ func toMemberHeartbeat(req *tapedeckv1.ExtendLeaseRequest) (*call.MemberHeartbea
 	for _, id := range report.GetReleased() {
 		c.Report.Released = append(c.Report.Released, call.HandoverID(id))
 	}
-	return c, nil
+	if drain := report.GetDrain(); drain != nil {
+		c.Report.Drain, err = toDrain(drain)
+	}
+	return c, err
+}
+
+func toDrain(drain *tapedeckv1.MemberDrain) (*call.Drain, *model.Error) {
+	if n := len(drain.GetBusyPartitions()); n > model.MaxPartitions {
+		return nil, model.Invalid("report", "names %d partitions; a topic has at most %d", n, model.MaxPartitions)
+	}
+	started, err := moment("started", drain.GetStarted())
+	if err != nil {
+		return nil, err
+	}
+	d := &call.Drain{Started: started, Busy: numbers[model.Partition](drain.GetBusyPartitions())}
+	d.Unstarted, d.Deliveries, err = delivered(drain.GetUnstarted())
+	return d, err
 }
 
 func fromMemberHeartbeat(r *call.MemberHeartbeatResult) *tapedeckv1.ExtendLeaseResponse {

@@ -1,0 +1,65 @@
+package subscription
+
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A member that stops gracefully drains: it finishes its running handlers, and then leaves. Its reports say so, and
+// meanwhile it gets no messages. In ordered mode its idle partitions move without a handover, because it starts nothing
+// in them. In shared mode the messages that it has not started come back. Every report repeats the drain, so a new
+// leader or a dropped entry needs no recovery.
+
+// drain is the leader's memory of a draining member.
+type drain struct {
+	started model.Wall // of the process
+	busy    map[model.Partition]bool
+}
+
+func checkDrain(d *call.Drain) *model.Error {
+	if d == nil {
+		return nil
+	}
+	return needDeliveries(d.Unstarted, d.Deliveries)
+}
+
+// noteDrain acts on the drain in a member's report.
+func (m *Machine) noteDrain(h host.Group, st *subscription, s *session, req *call.ReportMember) {
+	d := req.Report.Drain
+	if d == nil {
+		s.drain = nil
+		return
+	}
+	if wasReplaced := d.Started < s.started; wasReplaced {
+		return
+	}
+	s.drain = &drain{started: d.Started, busy: setOf(d.Busy)}
+	if !st.shared() {
+		return
+	}
+	c := &returnCommand{id: st.id, limit: maxFailed}
+	for i, o := range d.Unstarted {
+		item := returned{o.Partition, req.Generation, o.Offset, d.Deliveries[i]}
+		if at, _ := st.returned(&item); at >= 0 && st.partitions[o.Partition].slots[at].session == s.joined {
+			c.items = append(c.items, item)
+		}
+	}
+	if len(c.items) > 0 {
+		m.propose(h, c)
+	}
+}
+
+// givesUpPartitions reports whether a member is to get no partitions, and to keep only its busy ones. A static member
+// is expected back, and keeps its place.
+func (d *orderedDelivery) givesUpPartitions(mb member) bool {
+	s := d.ls.sessions[mb.id]
+	return s != nil && s.drain != nil && !mb.static
+}
+
+// isKeptByDrain reports whether a draining member still needs a partition. No deadline applies, because the member's
+// own timeout for stopping limits its handlers.
+func (d *orderedDelivery) isKeptByDrain(p model.Partition) bool {
+	s := d.ls.sessions[d.st.partitions[p].owner]
+	return s != nil && s.drain != nil && s.drain.busy[p]
+}

@@ -23,6 +23,10 @@ func (r *receipt) ackAndWait(ctx context.Context) error {
 	s := r.s
 	s.mu.Lock()
 	defer s.settle()
+	if !r.told && r.followsNack() {
+		return fromModel(model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
+			"an earlier message of the key was nacked, so this one comes again"), false)
+	}
 	if !r.told {
 		r.noteSettled(true)
 		r.watch = s.s.ProcessedAndWatch(s.c.now(), *r.d)

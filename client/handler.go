@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -205,7 +206,7 @@ func (s *Subscriber) settleCall(h *handler, outcome callOutcome, failure string)
 		r := &messages[i].r
 		switch {
 		case r.told, outcome == callStopped:
-		case outcome == callSucceeded:
+		case outcome == callSucceeded, r.isAckHeld:
 			r.noteSettled(true)
 			s.s.Processed(s.now, *r.d)
 		default:
@@ -296,6 +297,10 @@ type receipt struct {
 	index   int32             // in the handler's call
 	told    bool              // acked or given back
 	watch   *session.AckWatch // see AckAndWait
+	// In a key-ordered batch, an ack is held while an earlier message of its key is open or nacked. The broker would
+	// otherwise redeliver that message without this one.
+	isAckHeld  bool
+	isNackHeld bool // see handler.heldNacks
 
 	watchesContext atomic.Bool // see Message.Context
 }
@@ -317,20 +322,56 @@ func (r *receipt) noteSettled(isAcked bool) {
 func (r *receipt) ack() {
 	r.s.mu.Lock()
 	defer r.s.settle()
-	if !r.told {
-		r.noteSettled(true)
-		r.s.s.Processed(r.s.now, *r.d)
+	if r.told {
+		return
 	}
+	if r.unackedPredecessor() != nil {
+		r.isAckHeld = true
+		return
+	}
+	r.noteSettled(true)
+	r.s.s.Processed(r.s.now, *r.d)
+}
+
+// unackedPredecessor returns the previous message of the same key in a key-ordered batch, unless that is acked.
+func (r *receipt) unackedPredecessor() *receipt {
+	key, batch := r.d.Message.Key, r.handler.messages
+	isRunning := int(r.index) < len(batch) && &batch[r.index].r == r
+	if !r.s.cfg.session.KeyOrdered || len(key) == 0 || !isRunning {
+		return nil
+	}
+	for i := r.index - 1; i >= 0; i-- {
+		other := &batch[i].r
+		if other.d.Partition != r.d.Partition || !bytes.Equal(other.d.Message.Key, key) {
+			continue
+		}
+		if isAcked := other.told && !other.isNackHeld; isAcked {
+			return nil
+		}
+		return other
+	}
+	return nil
+}
+
+// followsNack reports whether an earlier message of the same key in a key-ordered batch was nacked.
+func (r *receipt) followsNack() bool {
+	for other := r.unackedPredecessor(); other != nil; other = other.unackedPredecessor() {
+		if other.isNackHeld {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 	r.s.mu.Lock()
 	defer r.s.settle()
-	if r.told {
+	if r.told || r.isAckHeld {
 		return
 	}
 	r.noteSettled(false)
 	if h := r.handler; r.s.cfg.session.KeyOrdered && len(h.messages) > 1 {
+		r.isNackHeld = true
 		h.heldNacks = append(h.heldNacks, heldNack{d: r.d, delay: delay, detail: detail})
 		return
 	}

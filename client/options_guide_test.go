@@ -119,6 +119,7 @@ func actualDefaults(t *testing.T) map[string]string {
 		"WithBuffer":             fmt.Sprint(subscriber("MaxBuffered")),
 		"WithBufferBytes":        fmt.Sprintf("%d MiB", subscriber("MaxBufferedBytes")>>20),
 		"WithAckInterval":        duration(subscriber("AckInterval")),
+		"WithBatchWait":          wordIf(field(s, "cfg.batchWait").IsZero(), "None"),
 		"WithPullWait":           duration(subscriber("Wait")),
 		"WithMember":             random(s, subscribers[1], "s.cfg.Member"),
 		"WithContinueOnError":    wordIf(field(s, "cfg.handlerErrors").IsZero(), "Off"),

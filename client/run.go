@@ -22,11 +22,16 @@ var errHandlerExited = errors.New("the handler panicked or ended its goroutine")
 // just ends. Leaving the loop ends the membership.
 func (s *Subscriber) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 	return func(yield func(*Message, error) bool) {
-		if err := s.begin(ctx); err != nil {
+		err := s.cfg.refuseBatchWait()
+		if err == nil {
+			err = s.begin(ctx)
+		}
+		if err != nil {
 			yield(nil, err)
 			return
 		}
 		defer s.end()
+		defer context.AfterFunc(ctx, s.drain)()
 		// No other goroutine can go on in the loop's place, so the other members must.
 		h := &handler{parent: ctx, onAbandon: func(error) { go s.end() }}
 		defer h.close()
@@ -102,18 +107,19 @@ func (s *Subscriber) Run(ctx context.Context, f func(context.Context, *Message) 
 	if f == nil {
 		return missing("f", "a message handler")
 	}
-	r := &run{s: s, jobSize: maxJobMessages}
+	if err := s.cfg.refuseBatchWait(); err != nil {
+		return err
+	}
+	r := &run{s: s}
 	r.call = func(ctx context.Context, messages []handedOut) error { return f(ctx, &messages[0].m) }
 	return r.start(ctx)
 }
 
 // run is the goroutines of Run or RunBatch.
 type run struct {
-	s       *Subscriber
-	jobSize int
-	// batched passes a whole job to one call. Otherwise, messages that need no order are jobs of their own.
-	batched bool
-	call    func(context.Context, []handedOut) error
+	s     *Subscriber
+	batch *batching // nil: each message has a call of its own
+	call  func(context.Context, []handedOut) error
 
 	ctx     context.Context
 	stop    context.CancelCauseFunc
@@ -127,12 +133,13 @@ func (r *run) start(ctx context.Context) error {
 	}
 	r.ctx, r.stop = context.WithCancelCause(ctx)
 	defer r.stop(nil)
-	r.jobs = newScheduler()
+	r.jobs = newScheduler(r.batch)
 	for range max(r.s.cfg.concurrency, 1) {
 		r.workers.Add(1)
-		go r.work(job{})
+		go r.work(task{})
 	}
-	err := r.s.schedule(r.ctx, r.jobs, r.jobSize, r.batched)
+	err := r.s.schedule(r.ctx, r.jobs)
+	r.s.drain()
 	r.jobs.close()
 	r.workers.Wait()
 	r.s.end()
@@ -145,11 +152,11 @@ func (r *run) start(ctx context.Context) error {
 // worker is one goroutine of a run.
 type worker struct {
 	handler
-	rest job // what follows the call in progress
+	rest task // what follows the call in progress
 }
 
-// work handles jobs until the scheduler is closed. An abandoned worker leaves its place in r.workers to its successor.
-func (r *run) work(first job) {
+// work handles tasks until the scheduler is closed. An abandoned worker leaves its place in r.workers to its successor.
+func (r *run) work(first task) {
 	w := &worker{rest: first}
 	w.parent = r.ctx
 	w.onAbandon = func(cause error) {
@@ -162,23 +169,21 @@ func (r *run) work(first job) {
 		go r.work(w.rest)
 	}
 	defer w.close()
-	for r.finishJob(w) {
-		next, ok := r.jobs.next(w.rest.key)
-		if !ok {
+	for r.finishTask(w) {
+		if !r.jobs.next(&w.rest) {
 			r.workers.Done()
 			return
 		}
-		w.rest = next
 	}
 }
 
-// finishJob handles the rest of a worker's job. It returns false if the worker was abandoned meanwhile.
-func (r *run) finishJob(w *worker) bool {
+// finishTask handles the rest of a worker's task. It returns false if the worker was abandoned meanwhile.
+func (r *run) finishTask(w *worker) bool {
 	room := make([]handedOut, len(w.rest.ds))
 	r.s.mu.Lock()
 	for len(w.rest.ds) > 0 && !w.abandoned {
 		n := 1
-		if r.batched {
+		if r.batch != nil {
 			n = len(w.rest.ds)
 		}
 		ds := w.rest.ds[:n]

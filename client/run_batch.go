@@ -2,14 +2,31 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// RunBatch is Run with a handler that takes up to maxMessages at a time. It does not wait for a batch
-// to fill, and WithBuffer also limits the size. Messages of one partition are in order. With
-// WithConcurrency, a partition has one batch in progress at a time, unless the subscription is shared
-// and not key-ordered.
+// WithBatchWait lets RunBatch wait for a full batch, until its oldest message was published that long ago. A backlog
+// therefore does not wait. If this machine's clock is ahead of the broker's, the wait is shorter by the difference.
+// The default is 0. Run and Messages refuse the option.
+func WithBatchWait(d time.Duration) SubscriberOption {
+	return func(c *subscriberConfig) { c.batchWait = d }
+}
+
+func (c *subscriberConfig) refuseBatchWait() error {
+	if c.batchWait == 0 {
+		return nil
+	}
+	return fromModel(model.Invalid("WithBatchWait", "applies only to RunBatch"), false)
+}
+
+// RunBatch is Run with a handler that takes up to maxMessages at a time. A batch is formed when a handler
+// becomes free, from the buffered messages, so WithBuffer also limits its size. Without WithBatchWait, it does not
+// wait for more. A batch can span partitions, and the messages of each are in order.
+//
+// With WithConcurrency, a partition has one batch in progress at a time, unless the subscription is shared
+// and not key-ordered. Without WithBatchWait, the handlers then divide the partitions evenly.
 //
 // When f returns nil, RunBatch acks the messages that f has neither acked nor nacked. When f returns an
 // error, it nacks them and returns the error. That counts an attempt for the first message of each
@@ -22,7 +39,11 @@ func (s *Subscriber) RunBatch(ctx context.Context, maxMessages int, f func(conte
 	if maxMessages < 1 {
 		return fromModel(model.Invalid("maxMessages", "is %d; use at least 1", maxMessages), false)
 	}
-	r := &run{s: s, jobSize: maxMessages, batched: true}
+	if wait := s.cfg.batchWait; wait < 0 {
+		return fromModel(model.Invalid("WithBatchWait", "is %v; use a positive time, or 0 not to wait", wait), false)
+	}
+	batch := &batching{maxMessages: maxMessages, wait: s.cfg.batchWait, concurrency: max(s.cfg.concurrency, 1)}
+	r := &run{s: s, batch: batch}
 	r.call = func(ctx context.Context, out []handedOut) error {
 		messages := make([]*Message, len(out))
 		for i := range out {

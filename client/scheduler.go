@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -19,16 +20,25 @@ type orderKey struct {
 	key       string
 }
 
-// job is a run of messages that one goroutine handles in order.
+// job is a run of messages with one orderKey.
 type job struct {
 	key orderKey
 	ds  []session.Delivery
+	due time.Time // when it stops waiting for a fuller batch
+}
+
+// task is what a goroutine handles in order: one job, or a batch made of several.
+type task struct {
+	keys []orderKey // no other goroutine gets their jobs meanwhile
+	ds   []session.Delivery
 }
 
 // scheduler distributes jobs among Run's goroutines. Any idle goroutine takes any job
 // whose key is free, so a slow message delays only its own key. The subscriber's buffer
 // bounds the queues.
 type scheduler struct {
+	batch *batching // nil: each job is a task
+
 	mu      sync.Mutex
 	changed sync.Cond
 	ready   []job
@@ -36,27 +46,37 @@ type scheduler struct {
 	closed  bool
 }
 
-func newScheduler() *scheduler {
-	q := &scheduler{blocked: map[orderKey][]job{}}
+func newScheduler(batch *batching) *scheduler {
+	q := &scheduler{batch: batch, blocked: map[orderKey][]job{}}
 	q.changed.L = &q.mu
 	return q
 }
 
-func (q *scheduler) add(j job) {
+// add queues jobs together, so that an idle goroutine does not start a batch with only the first.
+func (q *scheduler) add(jobs []job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if waiting, busy := q.blocked[j.key]; busy {
-		q.blocked[j.key] = append(waiting, j)
-		return
+	for _, j := range jobs {
+		if waiting, busy := q.blocked[j.key]; busy {
+			q.blocked[j.key] = append(waiting, j)
+			continue
+		}
+		if j.key.ordered {
+			q.blocked[j.key] = nil
+		}
+		q.ready = append(q.ready, j)
 	}
-	if j.key.ordered {
-		q.blocked[j.key] = nil
-	}
-	q.ready = append(q.ready, j)
-	q.changed.Signal()
+	q.wakeOne()
 }
 
-// close makes next return false once no job is ready.
+// wakeOne wakes an idle goroutine if there may be a task. That goroutine wakes the next.
+func (q *scheduler) wakeOne() {
+	if len(q.ready) > 0 {
+		q.changed.Signal()
+	}
+}
+
+// close makes next return false.
 func (q *scheduler) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,23 +84,39 @@ func (q *scheduler) close() {
 	q.changed.Broadcast()
 }
 
-// next releases the key of the caller's previous job and waits for another job.
-func (q *scheduler) next(finished orderKey) (job, bool) {
+// next releases the keys of a finished task, and waits to replace it with another.
+func (q *scheduler) next(t *task) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if waiting := q.blocked[finished]; len(waiting) > 0 {
-		q.ready = append(q.ready, popJob(&waiting))
-		q.blocked[finished] = waiting
-	} else {
-		delete(q.blocked, finished)
+	for _, key := range t.keys {
+		q.release(key)
 	}
-	for len(q.ready) == 0 {
-		if q.closed {
-			return job{}, false
+	*t = task{keys: t.keys[:0]}
+	for len(t.ds) == 0 {
+		switch {
+		case q.closed:
+			return false
+		case len(q.ready) == 0:
+			q.changed.Wait()
+		case q.batch == nil:
+			j := popJob(&q.ready)
+			t.keys, t.ds = append(t.keys, j.key), j.ds
+		default:
+			q.takeBatchOrWait(t)
 		}
-		q.changed.Wait()
 	}
-	return popJob(&q.ready), true
+	q.wakeOne()
+	return true
+}
+
+func (q *scheduler) release(key orderKey) {
+	waiting := q.blocked[key]
+	if len(waiting) == 0 {
+		delete(q.blocked, key)
+		return
+	}
+	q.ready = append(q.ready, popJob(&waiting))
+	q.blocked[key] = waiting
 }
 
 func popJob(jobs *[]job) job {
@@ -105,9 +141,14 @@ func (c *subscriberConfig) orderKey(d *session.Delivery, batched bool) orderKey 
 }
 
 // schedule moves messages from the session to the scheduler until ctx ends.
-func (s *Subscriber) schedule(ctx context.Context, q *scheduler, size int, batched bool) error {
+func (s *Subscriber) schedule(ctx context.Context, q *scheduler) error {
+	batched, limit := q.batch != nil, maxJobMessages
+	if batched {
+		limit = 0 // all
+	}
+	var jobs []job
 	for {
-		ds, err := s.take(ctx, size)
+		ds, err := s.take(ctx, limit)
 		if len(ds) == 0 || err != nil {
 			return err
 		}
@@ -116,8 +157,15 @@ func (s *Subscriber) schedule(ctx context.Context, q *scheduler, size int, batch
 			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], batched) == key {
 				n++
 			}
-			q.add(job{key, ds[:n:n]})
+			j := job{key: key, ds: ds[:n:n]}
+			if batched {
+				j.due = q.batch.due(j.ds)
+			}
+			jobs = append(jobs, j)
 			ds = ds[n:]
 		}
+		q.add(jobs)
+		clear(jobs)
+		jobs = jobs[:0]
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/session"
 )
 
 // Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its
@@ -64,20 +65,20 @@ func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) 
 
 // Shutdown stops the subscriber gracefully. It starts no more messages, lets the running handlers finish with their
 // contexts intact, sends their acks and leaves the subscription. Run then returns nil, and a Messages loop ends.
-// A handler must not wait for Shutdown.
+// Meanwhile, from cluster version 6, other members get the messages that it has not started, and the partitions
+// without a running handler. A handler must not wait for Shutdown.
 //
 // If ctx ends first, Shutdown cancels the handlers' contexts and returns the error of ctx. The subscriber then leaves
 // without waiting for them. Shutdown also fails if the last acks were not confirmed.
 func (s *Subscriber) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	wasUnused := !s.used
-	s.used, s.stopping = true, true
-	s.broadcast()
+	s.used = true
 	s.mu.Unlock()
 	if wasUnused {
 		close(s.ended)
 	}
-	s.signalReady()
+	s.drain()
 
 	select {
 	case <-s.ended:
@@ -92,6 +93,25 @@ func (s *Subscriber) Shutdown(ctx context.Context) error {
 			"the last acks of %s were not confirmed, so their messages may come again", s.cfg.session.Subscription), true)
 	}
 	return nil
+}
+
+// drain starts no more calls. While the running ones keep the subscriber from leaving, others get its remaining work.
+func (s *Subscriber) drain() {
+	defer s.signalReady()
+	s.mu.Lock()
+	defer s.settle()
+	s.stopping = true
+	s.broadcast()
+	if len(s.running) == 0 {
+		return // it leaves at once
+	}
+	var running []session.Delivery
+	for _, h := range s.running {
+		for i := range h.messages {
+			running = append(running, *h.messages[i].r.d)
+		}
+	}
+	s.s.Drain(running)
 }
 
 func (s *Subscriber) abandonAll(cause error) {

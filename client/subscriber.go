@@ -26,6 +26,7 @@ type subscriberConfig struct {
 	trouble       func(error)
 	handlerErrors func(error) // if set, Run continues after them
 	maxExtension  time.Duration
+	batchWait     time.Duration
 	gained, lost  func(partitions []uint32)
 }
 

@@ -1,6 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { now } from "./clock.js";
-import { TapedeckError } from "./errors.js";
+import { canceled, TapedeckError } from "./errors.js";
 import type { Lease } from "./leases.js";
 import type { Member, NackOptions } from "./member.js";
 
@@ -12,6 +12,13 @@ export class Call {
   isActive = true;
   /** The reason for which the application was asked to stop. */
   abortReason: TapedeckError | undefined;
+  /** The calls that one handler has got together, including this one. They are aborted together. */
+  batch: readonly Call[] | undefined;
+  /** The neighbors of the same group in the batch. */
+  previous: Call | undefined;
+  next: Call | undefined;
+  /** An ack or nack of a message in a batch that cannot take effect yet; see `Calls.ack` and `Calls.nack`. */
+  held: "ack" | NackOptions | undefined;
   #controller: AbortController | undefined;
 
   constructor(
@@ -27,9 +34,20 @@ export class Call {
     return this.#controller.signal;
   }
 
+  /** Reports whether an earlier message of its group in the batch has failed, so that it comes again. */
+  get followsFailure(): boolean {
+    for (let other = this.previous; other && other.state !== "acked"; other = other.previous) {
+      if (other.state !== "open" || typeof other.held === "object") return true;
+    }
+    return false;
+  }
+
   abort(reason: TapedeckError): void {
-    this.abortReason ??= reason;
-    this.#controller?.abort(this.abortReason);
+    if (this.abortReason) return;
+    for (const call of this.batch ?? [this]) {
+      call.abortReason = reason;
+      call.#controller?.abort(reason);
+    }
   }
 }
 
@@ -56,6 +74,11 @@ export class Calls {
     return [...this.#open].some(({ isActive }) => isActive);
   }
 
+  /** Reports whether a handler or loop body has not ended, even if it has settled its messages. */
+  get isWorking(): boolean {
+    return this.#settledEarly.size > 0 || this.hasActive;
+  }
+
   start(lease: Lease): Call {
     const call = new Call(lease, now() + this.#maxExtensionMs);
     this.#open.add(call);
@@ -64,20 +87,64 @@ export class Calls {
     return call;
   }
 
-  ack(call: Call): void {
-    if (call.state !== "open") return;
-    const counts = this.#member.ack(call.lease);
-    this.#end(call, counts ? "acked" : "dropped");
+  /** Starts the calls of a batch, in which the messages of each group are in order. */
+  startBatch(leases: Lease[]): Call[] {
+    const batch = leases.map((lease) => this.start(lease));
+    const last = new Map<string, Call>();
+    for (const call of batch) {
+      call.batch = batch;
+      call.previous = last.get(call.lease.group);
+      if (call.previous) call.previous.next = call;
+      last.set(call.lease.group, call);
+    }
+    return batch;
   }
 
+  /** In a batch, an ack waits for the earlier messages of its group. Those would otherwise come again without it. */
+  ack(call: Call): void {
+    if (call.state !== "open" || call.held) return;
+    call.held = "ack";
+    if (call.previous?.state === "open") return;
+    for (let next: Call | undefined = call; next?.state === "open" && next.held === "ack"; next = next.next) {
+      const counts = this.#member.ack(next.lease);
+      this.#end(next, counts ? "acked" : "dropped");
+    }
+  }
+
+  /** In a key-ordered batch, a nack waits for `settleBatch`. It would pass on a key that the handler is still at. */
   nack(call: Call, options: NackOptions): void {
-    if (call.state !== "open") return;
+    if (call.state !== "open" || call.held) return;
+    const isHeld = call.isActive && (call.batch?.length ?? 0) > 1 && this.#member.leases.ordering === "key";
+    if (isHeld) call.held = options;
+    else this.#sendNack(call, options);
+  }
+
+  #sendNack(call: Call, options: NackOptions): void {
     this.#member.nack(call.lease, options);
     this.#end(call, "nacked");
   }
 
+  /**
+   * Ends the open calls of a handler. Without an ack or nack of their own, they are acked, nacked with the options,
+   * or after an abort started again.
+   */
+  settleBatch(batch: readonly Call[], outcome: "ack" | "retry" | NackOptions): void {
+    for (const call of batch) {
+      if (call.state !== "open") continue;
+      const action = call.held ?? outcome;
+      if (typeof action === "object") {
+        this.#sendNack(call, action);
+      } else if (action === "ack" && call.previous?.state !== "open") {
+        call.held = undefined;
+        this.ack(call);
+      }
+    }
+    // Backwards, because each goes to the front of its group.
+    for (const call of [...batch].reverse()) this.#retry(call);
+  }
+
   /** Ends a call that has failed after an abort. Its message starts again if it still counts. */
-  retry(call: Call): void {
+  #retry(call: Call): void {
     if (call.state !== "open") return;
     const { leases, ownership } = this.#member;
     if (ownership.isSkipped(call.lease)) leases.release(call.lease);
@@ -108,7 +175,12 @@ export class Calls {
 
   /** Resolves when the broker has stored the call's ack. */
   async waitForAck(call: Call, signal: AbortSignal | undefined): Promise<void> {
-    if (call.state === "nacked") throw new TapedeckError(Code.FailedPrecondition, "the message was already nacked");
+    while (call.state === "open" && call.held === "ack" && !call.followsFailure) {
+      if (signal?.aborted) throw canceled(signal, true);
+      await this.#member.changed.wait(signal);
+    }
+    const isNacked = call.state === "nacked" || typeof call.held === "object";
+    if (isNacked) throw new TapedeckError(Code.FailedPrecondition, "the message was already nacked");
     if (call.state !== "acked") {
       throw fenced("the ack has no effect: a seek, a nack of an earlier message or the end of the lease came first");
     }
@@ -152,8 +224,9 @@ export class Calls {
   #abortOverdue(call: Call): void {
     const text = `the handler has exceeded maxExtensionMs (${this.#maxExtensionMs})`;
     const error = new TapedeckError(Code.DeadlineExceeded, text, { outcomeUnknown: false });
-    this.nack(call, { delayMs: undefined, error: text, reject: false });
-    this.#settledEarly.delete(call);
+    const batch = call.batch ?? [call];
+    this.settleBatch(batch, { delayMs: undefined, error: text, reject: false });
+    for (const other of batch) this.#settledEarly.delete(other);
     call.abort(error);
     this.#onOverdue(call, error);
   }

@@ -9,8 +9,8 @@ export class FlowControl {
   readonly #concurrency: number;
   readonly #maxMessages: number;
   readonly #maxBytes: number;
-  /** The largest average message size of a partition in a response, since the buffer was last empty. */
-  #messageBytes = 1;
+  /** The average message size of each partition, in the last response that had it. */
+  readonly #messageBytes = new Map<number, number>();
 
   constructor(leases: Leases, concurrency: number, maxMessages: number, maxBytes: number) {
     this.#leases = leases;
@@ -27,14 +27,23 @@ export class FlowControl {
 
   /** The `flowControl` field of the next pull. */
   get request(): { buffer: number; concurrency: number } {
+    return { buffer: this.#fittingMessages(), concurrency: this.#concurrency };
+  }
+
+  /** Returns the size of the buffer, if the partitions in it go on with messages like their last ones. */
+  #fittingMessages(): number {
+    // The coordinator applies the result to all partitions, so a few large messages must not lower it.
+    if (this.#leases.bytes < this.#maxBytes / 4) return this.#maxMessages;
+    let largest = 1;
+    for (const { message } of this.#leases.all()) {
+      largest = Math.max(largest, this.#messageBytes.get(message.partition) ?? 1);
+    }
     // The last quarter of the bytes is the room that a pull needs for its response.
-    const fitting = Math.floor((this.#maxBytes * 0.75) / this.#messageBytes);
-    return { buffer: Math.max(1, Math.min(this.#maxMessages, fitting)), concurrency: this.#concurrency };
+    return Math.max(1, Math.min(this.#maxMessages, Math.floor((this.#maxBytes * 0.75) / largest)));
   }
 
   /** Precedes the queueing of a response's messages. */
   noteSizes(leases: Lease[]): void {
-    if (leases.length > 0 && this.#leases.count === 0) this.#messageBytes = 1;
     const totals = new Map<number, { bytes: number; count: number }>();
     for (const { message, bytes } of leases) {
       const total = totals.get(message.partition) ?? { bytes: 0, count: 0 };
@@ -42,6 +51,6 @@ export class FlowControl {
       total.count++;
       totals.set(message.partition, total);
     }
-    for (const { bytes, count } of totals.values()) this.#messageBytes = Math.max(this.#messageBytes, bytes / count);
+    for (const [partition, { bytes, count }] of totals) this.#messageBytes.set(partition, bytes / count);
   }
 }

@@ -1,4 +1,5 @@
 export { Code } from "@connectrpc/connect";
+export type { BatchOptions } from "./batching.js";
 export { Client, type FetchOptions, type FetchResult, type PauseOptions, type SkipOptions } from "./client.js";
 export type { ClientOptions } from "./connection.js";
 export { TapedeckError } from "./errors.js";

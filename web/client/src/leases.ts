@@ -155,6 +155,11 @@ export class Leases {
     return undefined;
   }
 
+  /** Returns the leases that `take` has not returned yet, by group. */
+  queued(): Iterable<ReadonlySet<Lease>> {
+    return this.#queues.values();
+  }
+
   /** Makes a taken lease the next of its group again, if it is still held. */
   requeue(lease: Lease): void {
     if (this.holds(lease)) this.#queues.set(lease.group, new Set([lease, ...(this.#queues.get(lease.group) ?? [])]));

@@ -9,6 +9,7 @@ import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
 import { callSafely, PartitionCallbacks, type PartitionCallbackOptions } from "./callbacks.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
+import { Drain } from "./drain.js";
 import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
@@ -76,6 +77,8 @@ export class Member {
   readonly #stopAll = new AbortController();
   readonly #callbacks: PartitionCallbacks;
   #flow: FlowControl | undefined;
+  #drain: Drain | undefined;
+  #started = timestampNow();
   #subscriptionId = 0n;
   #isHeartbeatInFlight = false;
   #pullResponses = 0;
@@ -129,8 +132,14 @@ export class Member {
     });
   }
 
-  /** Returns the next message that may start now, in a group that is not busy. */
-  take(busy: ReadonlyMap<string, unknown>): Lease | undefined {
+  /** Stops pulling, and passes on what has not started. No message may be taken afterwards. */
+  drain(): void {
+    this.#drain ??= new Drain(this.leases, () => this.ownership.busyPartitions(this.#isFlushed));
+    this.changed.notify();
+  }
+
+  /** Returns the next message that may start now, among those for which `isWanted` holds. */
+  take(isWanted: (lease: Lease) => boolean): Lease | undefined {
     if (!this.leases.hasQueued) return undefined;
     if (now() >= this.ownership.validUntil) {
       // Another member may have these messages by now, so they wait for the coordinator's word.
@@ -142,7 +151,7 @@ export class Member {
     }
     const lease = this.leases.take((next) => {
       const { partition } = next.message;
-      const isFree = !busy.has(next.group) && !this.ownership.isMoving(partition);
+      const isFree = isWanted(next) && !this.ownership.isMoving(partition);
       return isFree && !this.#callbacks.delays(partition) && !this.#awaitsHeartbeat(next);
     });
     if (!this.leases.hasQueued) this.changed.notify();
@@ -307,7 +316,7 @@ export class Member {
     const request = {
       ...this.identity,
       static: this.#options.static,
-      started: timestampNow(),
+      started: (this.#started = timestampNow()),
       rack: this.#connection.rack,
       wait: durationFromMs(pullWaitMs),
     };
@@ -316,7 +325,9 @@ export class Member {
     let unproductive = 0;
     let firstSentAt: number | undefined; // of this sequence, whose messages a later attempt can bring
     while (!signal.aborted) {
-      if (!this.#mayPull()) {
+      // A pull that has failed may have leased messages, which only its repetition shows.
+      const isDrained = this.#drain !== undefined && firstSentAt === undefined;
+      if (isDrained || !this.#mayPull()) {
         await this.changed.wait(signal);
         continue;
       }
@@ -542,7 +553,8 @@ export class Member {
     while (!signal.aborted) {
       const intervalMs = this.ownership.validForMs / 3;
       const remainingMs = sentAt + intervalMs - now();
-      const isDue = remainingMs <= 0 || this.ownership.needsHeartbeat || this.ownership.hasRelease(this.#isFlushed);
+      const hasNews = this.ownership.hasRelease(this.#isFlushed) || this.#drain?.hasNews(this.#pullResponses);
+      const isDue = remainingMs <= 0 || this.ownership.needsHeartbeat || hasNews;
       if (this.#replaced || !isDue) {
         await this.changed.wait(signal, this.#replaced ? undefined : remainingMs);
         continue;
@@ -605,7 +617,11 @@ export class Member {
 
   async #renew(leases: Lease[], namesAll: boolean, signal: AbortSignal): Promise<TapedeckError | undefined> {
     const heartbeat: Heartbeat = { sentAt: now(), leases, report: this.ownership.report(this.#isFlushed) };
-    const { report } = heartbeat;
+    const drain = this.#drain?.report(this.#pullResponses);
+    const report = {
+      ...heartbeat.report,
+      drain: drain && { ...drain, started: this.#started, unstarted: this.#offsets(drain.unstarted) },
+    };
     const namedPulls = this.#pullResponses;
     const request = { ...this.identity, generation: this.#generation, offsets: this.#offsets(leases), report };
     // A short timeout leaves time to try another node before the handlers must stop.

@@ -183,6 +183,12 @@ export class Ownership {
     };
   }
 
+  /** Returns the partitions with a running handler or an unanswered ack or nack. */
+  busyPartitions(isFlushed: (partition: number) => boolean): number[] {
+    const isBusy = ({ number, running }: Partition) => running.size > 0 || !isFlushed(number);
+    return [...this.#partitions.values()].filter(isBusy).map(({ number }) => number);
+  }
+
   /** Reports whether a heartbeat would let a partition move. */
   hasRelease(isFlushed: (partition: number) => boolean): boolean {
     return this.#finishedHandovers(isFlushed).some(({ isReleased }) => !isReleased);

@@ -1,18 +1,23 @@
 import { Code } from "@connectrpc/connect";
 import type { SeekResponse } from "./api.js";
 import { sleep } from "./async.js";
+import { Batching, type BatchOptions } from "./batching.js";
 import { Calls, type Call } from "./calls.js";
+import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
+import type { Lease } from "./leases.js";
 import { Member, type MemberOptions } from "./member.js";
 import { Message } from "./message.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
+import { onAbort } from "./signal.js";
+import { Turns } from "./turns.js";
 
 export interface SubscriberOptions extends MemberOptions {
   /** Ends the iteration or `run` without an error, after the messages that are being processed. */
   signal?: AbortSignal;
   /**
-   * Limits the time for one message. At the limit, its `signal` aborts and it is nacked. `run` goes on without
+   * Limits the time for one message or batch. At the limit, its `signal` aborts and it is nacked. `run` goes on without
    * waiting for that call, which can then overlap with later ones. A `for await` loop cannot go on, so the
    * subscriber leaves and the loop throws. Default: no limit, so a handler that hangs blocks its partition or key.
    */
@@ -88,15 +93,24 @@ function errorText(error: unknown): string {
 /** Limits the handler calls that have exceeded `maxExtensionMs` and still run. */
 const maxAbandonedCalls = 1000;
 
-/** One member of a subscription. Consume it once, with either `for await` or `run`. */
+/** A call of a handler that has not ended. */
+interface Task {
+  readonly calls: readonly Call[];
+  /** No other handler gets their messages meanwhile. */
+  readonly lanes: readonly string[];
+}
+
+/** One member of a subscription. Consume it once, with `for await`, `run` or `runBatch`. */
 export class Subscriber implements AsyncIterable<Delivery> {
   readonly #connection: Connection;
   readonly #options: SubscriberOptions;
   readonly #member: Member;
   readonly #calls: Calls;
-  /** The handlers that are running, by ordering group. */
-  readonly #busy = new Map<string, Call>();
-  readonly #abandoned = new Set<Call>();
+  /** The handlers that are running, by their first call and by lane. */
+  readonly #running = new Map<Call, Task>();
+  readonly #busy = new Map<string, Task>();
+  readonly #abandoned = new Set<Task>();
+  readonly #turns = new Turns();
   readonly #stopped = new AbortController();
   #isStarted = false;
   #closing: Promise<void> | undefined;
@@ -126,6 +140,10 @@ export class Subscriber implements AsyncIterable<Delivery> {
     this.#start(1);
     try {
       while (this.#goesOn()) {
+        if (this.#turns.isDue) {
+          await this.#takeTurn();
+          continue;
+        }
         call = this.#startCall();
         if (!call) {
           await this.#member.changed.wait(this.#options.signal);
@@ -150,16 +168,69 @@ export class Subscriber implements AsyncIterable<Delivery> {
     handler: (message: Delivery) => unknown,
     { concurrency = 1 }: { concurrency?: number } = {},
   ): Promise<void> {
-    this.#start(integer("concurrency", concurrency));
+    await this.#dispatch(integer("concurrency", concurrency), () => {
+      const call = this.#startCall();
+      if (!call) return Infinity;
+      void this.#handle({ calls: [call], lanes: [call.lease.group] }, () => handler(new Delivery(call, this.#calls)));
+      return 0;
+    });
+  }
+
+  /**
+   * Is `run` with a handler that takes several messages. A batch is formed when a handler becomes free, from the
+   * buffered messages. It can span partitions, and the messages of each are in order. A partition is in one batch at a
+   * time, unless the subscription is shared and not key-ordered. `signal` aborts together with those of the messages.
+   *
+   * When the handler returns, the messages that it has neither acked nor nacked are acked. When it throws, they are
+   * nacked. That counts an attempt for the first message of each partition in ordered mode, for the first of each key
+   * with key ordering, and otherwise for all. To fail one message, nack it and return. An ack takes effect after those
+   * of the earlier messages of its partition or key.
+   */
+  async runBatch(
+    handler: (messages: Delivery[], signal: AbortSignal) => unknown,
+    { batchSize, waitMs = 0, concurrency = 1 }: BatchOptions,
+  ): Promise<void> {
+    const batching = new Batching(this.#member, {
+      batchSize: integer("batchSize", batchSize),
+      waitMs: integer("waitMs", waitMs, 0),
+      concurrency: integer("concurrency", concurrency),
+    });
+    await this.#dispatch(concurrency, () => {
+      const delayMs = batching.delayMs(this.#busy);
+      if (delayMs > 0) return delayMs;
+      const leases = batching.take(this.#busy);
+      if (leases.length === 0) return Infinity;
+      const calls = this.#calls.startBatch(leases);
+      const messages = calls.map((call) => new Delivery(call, this.#calls));
+      const lanes = [...new Set(leases.map((lease) => batching.lane(lease)))];
+      void this.#handle({ calls, lanes }, () => handler(messages, calls[0]!.signal));
+      return 0;
+    });
+  }
+
+  /** Starts handlers until the subscriber stops. `startHandler` returns the time until it may start another. */
+  async #dispatch(concurrency: number, startHandler: () => number): Promise<void> {
+    this.#start(concurrency);
     try {
       while (this.#goesOn()) {
-        const call = this.#busy.size < concurrency ? this.#startCall() : undefined;
-        if (call) void this.#handle(call, handler);
-        else await this.#member.changed.wait(this.#options.signal);
+        const hasRoom = this.#running.size < concurrency;
+        if (hasRoom && this.#turns.isDue) {
+          await this.#takeTurn();
+          continue;
+        }
+        const delayMs = hasRoom ? startHandler() : Infinity;
+        if (delayMs === 0) continue;
+        await this.#member.changed.wait(this.#options.signal, delayMs === Infinity ? undefined : delayMs);
       }
     } finally {
       await this.close();
     }
+  }
+
+  #takeTurn(): Promise<void> {
+    const { ownership, leases } = this.#member;
+    // A heartbeat is due when two thirds of the time are left.
+    return this.#turns.take(() => leases.hasQueued && ownership.validUntil - now() < (ownership.validForMs * 2) / 3);
   }
 
   /** Moves the subscription's cursors, and discards this member's buffered messages from before the seek. */
@@ -177,7 +248,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   /**
-   * Waits for running handlers, flushes acks and leaves the subscription. A handler must not await it.
+   * Waits for running handlers, flushes acks and leaves the subscription. A handler must not await it. Meanwhile, from
+   * cluster version 6, other members get the messages that have not started, and the partitions without a handler.
    *
    * With `timeoutMs`, it also waits for the ack or nack of the message in a `for await` body. When that time is up,
    * it aborts the messages' signals and rejects. The subscriber then leaves without waiting for the handlers, and
@@ -195,7 +267,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
     const closed = this.#closing.finally(() => ended.abort());
     await Promise.race([closed, sleep(timeoutMs, ended.signal)]);
     if (ended.signal.aborted) return closed;
-    this.#busy.clear();
+    this.#running.clear();
     this.#calls.abortAll();
     this.#member.limitLeave();
     throw new TapedeckError(
@@ -205,8 +277,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   async #close(awaitsLoopBody: boolean): Promise<void> {
-    this.#member.changed.notify();
-    while (this.#busy.size > 0 || (awaitsLoopBody && this.#calls.hasActive)) await this.#member.changed.wait();
+    this.#drain();
+    while (this.#running.size > 0 || (awaitsLoopBody && this.#calls.hasActive)) await this.#member.changed.wait();
     try {
       await this.#member.leave(() => this.#calls.dropAll());
     } finally {
@@ -219,6 +291,16 @@ export class Subscriber implements AsyncIterable<Delivery> {
     this.#isStarted = true;
     this.#member.start(concurrency);
     void this.#calls.watch(this.#stopped.signal);
+    // A `for await` loop notices the signal only after its body.
+    const stopWatching = onAbort(this.#options.signal, () => this.#drain());
+    onAbort(this.#stopped.signal, stopWatching);
+    if (this.#stopped.signal.aborted) stopWatching();
+  }
+
+  /** Passes the other work on, unless no handler keeps the member from leaving at once. */
+  #drain(): void {
+    if (this.#calls.isWorking) this.#member.drain();
+    this.#member.changed.notify();
   }
 
   get #isStopping(): boolean {
@@ -232,8 +314,10 @@ export class Subscriber implements AsyncIterable<Delivery> {
     return true;
   }
 
+  readonly #isFree = (lease: Lease): boolean => !this.#busy.has(lease.group);
+
   #startCall(): Call | undefined {
-    const lease = this.#member.take(this.#busy);
+    const lease = this.#member.take(this.#isFree);
     return lease && this.#calls.start(lease);
   }
 
@@ -245,39 +329,46 @@ export class Subscriber implements AsyncIterable<Delivery> {
     this.#calls.nack(call, { delayMs: 0, error: "the loop was left without an ack or a nack", reject: false });
   }
 
-  async #handle(call: Call, handler: (message: Delivery) => unknown): Promise<void> {
-    const message = new Delivery(call, this.#calls);
-    this.#busy.set(call.lease.group, call);
+  async #handle(task: Task, callHandler: () => unknown): Promise<void> {
+    const { calls } = task;
+    this.#running.set(calls[0]!, task);
+    for (const lane of task.lanes) this.#busy.set(lane, task);
     try {
-      await handler(message);
-      message.ack();
+      await callHandler();
+      this.#calls.settleBatch(calls, "ack");
     } catch (error) {
-      if (call.abortReason) {
-        this.#calls.retry(call);
+      if (calls[0]!.abortReason) {
+        this.#calls.settleBatch(calls, "retry");
       } else {
-        message.nack({ error });
+        this.#calls.settleBatch(calls, { delayMs: undefined, error: errorText(error), reject: false });
         this.#member.reportException(error);
       }
     } finally {
-      this.#calls.finish(call);
-      this.#abandoned.delete(call);
-      if (this.#busy.get(call.lease.group) === call) this.#busy.delete(call.lease.group);
+      for (const call of calls) this.#calls.finish(call);
+      this.#abandoned.delete(task);
+      this.#release(task);
       this.#member.changed.notify();
     }
   }
 
+  #release(task: Task): void {
+    if (!this.#running.delete(task.calls[0]!)) return;
+    for (const lane of task.lanes) this.#busy.delete(lane);
+  }
+
   /** Stops waiting for a call that has exceeded `maxExtensionMs`. */
   #abandon(call: Call, error: TapedeckError): void {
-    const isHandler = this.#busy.get(call.lease.group) === call;
-    if (call.isActive && !isHandler) {
+    const task = this.#running.get(call.batch?.[0] ?? call);
+    if (call.isActive && !task) {
       // Nothing can go on in the loop's place, so the other members must.
       this.#overdue = error;
       this.close().catch(() => {}); // the loop awaits the same promise
     }
     this.#member.reportException(error);
-    if (!isHandler) return;
-    this.#busy.delete(call.lease.group);
-    this.#abandoned.add(call);
+    if (!task) return;
+    this.#release(task);
+    this.#abandoned.add(task);
+    this.#member.changed.notify();
     if (this.#abandoned.size < maxAbandonedCalls) return;
     const text = `${maxAbandonedCalls} handler calls have exceeded maxExtensionMs and ignore their signals`;
     this.#member.fatal ??= new TapedeckError(Code.ResourceExhausted, text);

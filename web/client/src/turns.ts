@@ -1,0 +1,39 @@
+/** How long handlers may run in a row before the event loop gets a turn. */
+const maxBusyMs = 10;
+/** The longest pause after a turn. It is enough for a request to a nearby node. */
+const maxPauseMs = 50;
+
+/**
+ * Handlers that never wait for I/O follow each other as microtasks, so that no timer or response gets through and the
+ * session expires. A subscriber therefore gives the event loop a turn between them.
+ */
+export class Turns {
+  #lastTurn = performance.now();
+
+  get isDue(): boolean {
+    return performance.now() - this.#lastTurn >= maxBusyMs;
+  }
+
+  /**
+   * Resolves in a later task. A request takes several turns, and the session might not outlast a handler between each
+   * two of them. So while `isHeartbeatLate` holds, the pause goes on for up to a tenth of the time since the last one.
+   */
+  async take(isHeartbeatLate: () => boolean): Promise<void> {
+    const start = performance.now();
+    const end = start + Math.min(maxPauseMs, (start - this.#lastTurn) / 10);
+    do await nextTask();
+    while (isHeartbeatLate() && performance.now() < end);
+    this.#lastTurn = performance.now();
+  }
+}
+
+/** Uses no timer, because browsers delay those by up to a minute in a hidden tab. */
+function nextTask(): Promise<void> {
+  const { setImmediate } = globalThis as { setImmediate?: (callback: () => void) => unknown };
+  return new Promise((resolve) => {
+    if (setImmediate) return void setImmediate(resolve);
+    const { port1, port2 } = new MessageChannel();
+    port1.onmessage = () => resolve(port1.close());
+    port2.postMessage(undefined);
+  });
+}

@@ -47,8 +47,8 @@ func (m *Message) Context() context.Context {
 // handler is a goroutine that passes messages to the user's code. Subscriber.mu guards it.
 type handler struct {
 	parent context.Context
-	// ctx serves all calls until it is canceled, because one per message would cost more than most handlers.
-	ctx    context.Context
+	// scope serves all calls until its context is canceled, because one per message would cost more than most handlers.
+	scope  *callScope
 	cancel context.CancelCauseFunc
 	// onAbandon takes over from a call that nobody waits for any more. It runs with mu held.
 	onAbandon func(cause error)
@@ -57,12 +57,19 @@ type handler struct {
 	// The call in progress.
 	messages    []handedOut
 	started     model.Mono
-	interrupted bool // ctx was canceled with ErrLeaseLost
+	interrupted bool // the context was canceled with ErrLeaseLost
 	index       int  // in Subscriber.running
 	// heldNacks are those of a key-ordered batch. Sent at once, they would pass the key to another member while the
 	// call is still at its later messages.
 	heldNacks []heldNack
 	settled   func(index int, isAcked bool) // see clienthook.HandlerObserver; usually nil
+}
+
+// callScope is what the messages of consecutive calls have in common. It does not change.
+type callScope struct {
+	s       *Subscriber
+	handler *handler
+	ctx     context.Context
 }
 
 type heldNack struct {
@@ -133,8 +140,9 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 	if s.assignment.delays(ds) {
 		return nil, ds
 	}
-	if h.ctx == nil || h.interrupted {
-		h.ctx, h.cancel = context.WithCancelCause(h.parent)
+	if h.scope == nil || h.interrupted {
+		h.scope = &callScope{s: s, handler: h}
+		h.scope.ctx, h.cancel = context.WithCancelCause(h.parent)
 		h.interrupted = false
 	}
 	now, count, hasSkipped := s.c.now(), 0, false
@@ -148,7 +156,7 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 			return nil, append(waiting, ds[i:]...)
 		case session.Admitted:
 			out := &room[count]
-			out.r.s, out.r.d, out.r.handler, out.r.ctx = s, &ds[i], h, h.ctx
+			out.r.callScope, out.r.d = h.scope, &ds[i]
 			out.r.index = int32(count)
 			out.m.from = &out.r
 			count++
@@ -232,8 +240,10 @@ func (s *Subscriber) interruptCall(h *handler) (again []session.Delivery) {
 
 func (s *Subscriber) removeCall(h *handler) []handedOut {
 	last := len(s.running) - 1
-	s.running[h.index] = s.running[last]
-	s.running[h.index].index = h.index
+	if h.index != last {
+		s.running[h.index] = s.running[last]
+		s.running[h.index].index = h.index
+	}
 	s.running[last] = nil
 	s.running = s.running[:last]
 
@@ -290,13 +300,11 @@ func (s *Subscriber) abandon(h *handler, outcome callOutcome, cause error) {
 
 // receipt is what a message needs to be acked by. Subscriber.mu guards what changes.
 type receipt struct {
-	s       *Subscriber
-	d       *session.Delivery
-	handler *handler
-	ctx     context.Context
-	index   int32             // in the handler's call
-	told    bool              // acked or given back
-	watch   *session.AckWatch // see AckAndWait
+	*callScope
+	d     *session.Delivery
+	watch *session.AckWatch // see AckAndWait
+	index int32             // in the handler's call
+	told  bool              // acked or given back
 	// In a key-ordered batch, an ack is held while an earlier message of its key is open or nacked. The broker would
 	// otherwise redeliver that message without this one.
 	isAckHeld  bool

@@ -211,7 +211,7 @@ func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again 
 			r.workerExited(w)
 		}
 	}()
-	err := r.call(w.ctx, messages)
+	err := r.call(messages[0].r.ctx, messages)
 	outcome, failure := callSucceeded, ""
 	if err != nil {
 		outcome, failure = callFailed, errorText(err)

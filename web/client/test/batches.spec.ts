@@ -1,6 +1,7 @@
 // Batches, busy handlers and stopping subscribers, against a real node.
 
 import { setTimeout as delay } from "node:timers/promises";
+import type { Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range } from "../../testing/cluster.js";
 import { Mode, type PullRequest } from "../src/api.js";
@@ -21,6 +22,15 @@ const shortSession = { ackDeadline: { seconds: 2n }, sessionTimeout: { seconds: 
 const until = (condition: () => unknown) =>
   expect.poll(async () => Boolean(await condition()), { intervals: [20] }).toBe(true);
 const numbers = (messages: Delivery[]) => messages.map((message) => message.json<number>());
+
+/** Returns a client that reports its requests of one method. */
+function observe(method: string, onRequest: (message: unknown) => void): Client {
+  const interceptor: Interceptor = (next) => (request) => {
+    if (request.method.name === method) onRequest(request.message);
+    return next(request);
+  };
+  return new Client({ servers: cluster.urls, interceptors: [interceptor] });
+}
 
 /** Returns a promise, and the function that resolves it. */
 function gate(): [Promise<void>, () => void] {
@@ -206,13 +216,18 @@ for (const [i, [consumer, consume]] of Object.entries(consumers).entries()) {
     const { subscription, publish, drained } = await setUp({}, { ...mode, ...shortSession });
     await publish(count);
     let calls = 0;
-    const subscriber = client.subscribe(subscription);
+    const heartbeats: number[] = []; // the calls before each
+    const observed = observe("ExtendLease", () => heartbeats.push(calls));
+    // With a full buffer, no pull keeps the session alive.
+    const subscriber = observed.subscribe(subscription, { maxMessages: count });
     const done = consume(subscriber, () => {
       calls++;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
     });
     await drained();
     await Promise.all([subscriber.close(), done]);
+    const longestGap = Math.max(...heartbeats.map((before, i) => (heartbeats[i + 1] ?? calls) - before));
+    expect(longestGap * 25).toBeLessThan(1500);
     expect(calls).toBe(count);
   });
 }
@@ -220,15 +235,7 @@ for (const [i, [consumer, consume]] of Object.entries(consumers).entries()) {
 test("large messages lower the buffer of the other partitions only when they fill a part of it", async () => {
   const { subscription, producer } = await setUp({ partitions: 2 });
   const buffers: (number | undefined)[] = [];
-  const observed = new Client({
-    servers: cluster.urls,
-    interceptors: [
-      (next) => (request) => {
-        if (request.method.name === "Pull") buffers.push((request.message as PullRequest).flowControl?.buffer);
-        return next(request);
-      },
-    ],
-  });
+  const observed = observe("Pull", (request) => buffers.push((request as PullRequest).flowControl?.buffer));
   const [released, release] = gate();
   let small = 0;
   const subscriber = observed.subscribe(subscription);

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -46,8 +47,8 @@ func (m *Message) Context() context.Context {
 // handler is a goroutine that passes messages to the user's code. Subscriber.mu guards it.
 type handler struct {
 	parent context.Context
-	// ctx serves all calls until it is canceled, because one per message would cost more than most handlers.
-	ctx    context.Context
+	// scope serves all calls until its context is canceled, because one per message would cost more than most handlers.
+	scope  *callScope
 	cancel context.CancelCauseFunc
 	// onAbandon takes over from a call that nobody waits for any more. It runs with mu held.
 	onAbandon func(cause error)
@@ -56,12 +57,19 @@ type handler struct {
 	// The call in progress.
 	messages    []handedOut
 	started     model.Mono
-	interrupted bool // ctx was canceled with ErrLeaseLost
+	interrupted bool // the context was canceled with ErrLeaseLost
 	index       int  // in Subscriber.running
 	// heldNacks are those of a key-ordered batch. Sent at once, they would pass the key to another member while the
 	// call is still at its later messages.
 	heldNacks []heldNack
 	settled   func(index int, isAcked bool) // see clienthook.HandlerObserver; usually nil
+}
+
+// callScope is what the messages of consecutive calls have in common. It does not change.
+type callScope struct {
+	s       *Subscriber
+	handler *handler
+	ctx     context.Context
 }
 
 type heldNack struct {
@@ -132,8 +140,9 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 	if s.assignment.delays(ds) {
 		return nil, ds
 	}
-	if h.ctx == nil || h.interrupted {
-		h.ctx, h.cancel = context.WithCancelCause(h.parent)
+	if h.scope == nil || h.interrupted {
+		h.scope = &callScope{s: s, handler: h}
+		h.scope.ctx, h.cancel = context.WithCancelCause(h.parent)
 		h.interrupted = false
 	}
 	now, count, hasSkipped := s.c.now(), 0, false
@@ -147,7 +156,7 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 			return nil, append(waiting, ds[i:]...)
 		case session.Admitted:
 			out := &room[count]
-			out.r.s, out.r.d, out.r.handler, out.r.ctx = s, &ds[i], h, h.ctx
+			out.r.callScope, out.r.d = h.scope, &ds[i]
 			out.r.index = int32(count)
 			out.m.from = &out.r
 			count++
@@ -205,7 +214,7 @@ func (s *Subscriber) settleCall(h *handler, outcome callOutcome, failure string)
 		r := &messages[i].r
 		switch {
 		case r.told, outcome == callStopped:
-		case outcome == callSucceeded:
+		case outcome == callSucceeded, r.isAckHeld:
 			r.noteSettled(true)
 			s.s.Processed(s.now, *r.d)
 		default:
@@ -231,8 +240,10 @@ func (s *Subscriber) interruptCall(h *handler) (again []session.Delivery) {
 
 func (s *Subscriber) removeCall(h *handler) []handedOut {
 	last := len(s.running) - 1
-	s.running[h.index] = s.running[last]
-	s.running[h.index].index = h.index
+	if h.index != last {
+		s.running[h.index] = s.running[last]
+		s.running[h.index].index = h.index
+	}
 	s.running[last] = nil
 	s.running = s.running[:last]
 
@@ -289,13 +300,15 @@ func (s *Subscriber) abandon(h *handler, outcome callOutcome, cause error) {
 
 // receipt is what a message needs to be acked by. Subscriber.mu guards what changes.
 type receipt struct {
-	s       *Subscriber
-	d       *session.Delivery
-	handler *handler
-	ctx     context.Context
-	index   int32             // in the handler's call
-	told    bool              // acked or given back
-	watch   *session.AckWatch // see AckAndWait
+	*callScope
+	d     *session.Delivery
+	watch *session.AckWatch // see AckAndWait
+	index int32             // in the handler's call
+	told  bool              // acked or given back
+	// In a key-ordered batch, an ack is held while an earlier message of its key is open or nacked. The broker would
+	// otherwise redeliver that message without this one.
+	isAckHeld  bool
+	isNackHeld bool // see handler.heldNacks
 
 	watchesContext atomic.Bool // see Message.Context
 }
@@ -317,20 +330,56 @@ func (r *receipt) noteSettled(isAcked bool) {
 func (r *receipt) ack() {
 	r.s.mu.Lock()
 	defer r.s.settle()
-	if !r.told {
-		r.noteSettled(true)
-		r.s.s.Processed(r.s.now, *r.d)
+	if r.told {
+		return
 	}
+	if r.unackedPredecessor() != nil {
+		r.isAckHeld = true
+		return
+	}
+	r.noteSettled(true)
+	r.s.s.Processed(r.s.now, *r.d)
+}
+
+// unackedPredecessor returns the previous message of the same key in a key-ordered batch, unless that is acked.
+func (r *receipt) unackedPredecessor() *receipt {
+	key, batch := r.d.Message.Key, r.handler.messages
+	isRunning := int(r.index) < len(batch) && &batch[r.index].r == r
+	if !r.s.cfg.session.KeyOrdered || len(key) == 0 || !isRunning {
+		return nil
+	}
+	for i := r.index - 1; i >= 0; i-- {
+		other := &batch[i].r
+		if other.d.Partition != r.d.Partition || !bytes.Equal(other.d.Message.Key, key) {
+			continue
+		}
+		if isAcked := other.told && !other.isNackHeld; isAcked {
+			return nil
+		}
+		return other
+	}
+	return nil
+}
+
+// followsNack reports whether an earlier message of the same key in a key-ordered batch was nacked.
+func (r *receipt) followsNack() bool {
+	for other := r.unackedPredecessor(); other != nil; other = other.unackedPredecessor() {
+		if other.isNackHeld {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 	r.s.mu.Lock()
 	defer r.s.settle()
-	if r.told {
+	if r.told || r.isAckHeld {
 		return
 	}
 	r.noteSettled(false)
 	if h := r.handler; r.s.cfg.session.KeyOrdered && len(h.messages) > 1 {
+		r.isNackHeld = true
 		h.heldNacks = append(h.heldNacks, heldNack{d: r.d, delay: delay, detail: detail})
 		return
 	}

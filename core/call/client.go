@@ -132,6 +132,7 @@ type (
 		Started model.Wall
 
 		Detached *Detached // nil: the leases end with the member's session
+		Buffered Buffered  // it needs Detached, and has no effect before cluster version 6
 		// Ahead marks a pull that was sent before the response to the previous one arrived. It is
 		// served after that pull if its response had More, and is otherwise Declined.
 		Ahead bool
@@ -176,10 +177,14 @@ type (
 		Offsets      []PartitionOffset
 		// Deliveries is empty, or has the delivery of each of Offsets. With key ordering and from cluster version 5 on,
 		// a message is then left out if that lease has ended; see model.ReasonLeaseEnded.
+		// Exactly-once delivery requires them.
 		Deliveries []uint64
 	}
 	// AckCallResult has one result per partition named.
-	AckCallResult struct{ Results []AckResult }
+	AckCallResult struct {
+		Results []AckResult
+		Refused []RefusedLease // with exactly-once delivery
+	}
 
 	// Nack gives messages back.
 	Nack struct {

@@ -85,6 +85,7 @@ type Deliver struct {
 
 	// ReadTime is how long the reads took, if that exceeds the session timeout. It needs cluster version 5.
 	ReadTime time.Duration
+	Buffered Buffered // it needs cluster version 6
 }
 
 // Delivered answers Deliver: the ranges that may go out, each a part of one of
@@ -126,7 +127,10 @@ type AckResult struct {
 }
 
 // Acked answers AckCursors, one result per partition named, in the order named.
-type Acked struct{ Results []AckResult }
+type Acked struct {
+	Results []AckResult
+	Refused []RefusedLease // with exactly-once delivery
+}
 
 // NackCursors gives messages back: each counts an attempt, and what was given
 // from the lowest of a partition on is void. Answered by Acked, one result per

@@ -85,7 +85,10 @@ func grantFields() tagged.Fields[any] {
 
 func deliverFields() tagged.Fields[any] {
 	readTime := from(func(m *Deliver) *time.Duration { return &m.ReadTime })
-	return tagged.Of(tagged.Value(1, "the duration of a pull's reads", compat.V5, readTime, (*wire.Codec).Duration))
+	buffered := from(func(m *Deliver) *Buffered { return &m.Buffered })
+	return tagged.Of(
+		tagged.Value(1, "the duration of a pull's reads", compat.V5, readTime, (*wire.Codec).Duration),
+		tagged.Value(2, "a buffered pull", compat.V6, buffered, CodeBuffered))
 }
 
 func grantedFields() tagged.Fields[any] {

@@ -181,6 +181,8 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.ack(rq, c)
 	case *call.MemberHeartbeat:
 		g.memberHeartbeat(rq, c)
+	case *call.ChangeLeases:
+		g.changeLeases(rq, c)
 	case *call.ExtendLease:
 		g.extendLease(rq, c)
 	case *call.Seek:

@@ -13,6 +13,20 @@ func (g *Gateway) extendLease(rq *request, c *call.ExtendLease) {
 	})
 }
 
+// changeLeases nacks or extends leases, and passes on the coordinator's result for each.
+func (g *Gateway) changeLeases(rq *request, c *call.ChangeLeases) {
+	g.resolveExtension(rq, (*call.ExtendLease)(c), func(s *model.Subscription, extend *call.ExtendLeases) {
+		var req call.Request = extend
+		if c.Extension == 0 {
+			req = &call.NackCursors{Target: extend.Target, Member: c.Member, Generation: c.Generation,
+				Offsets: c.Offsets, Deliveries: c.Deliveries}
+		}
+		askFor(g, rq, s.Coordinator, req, func(acked *call.Acked) {
+			g.reply(rq, &call.AckCallResult{Results: acked.Results, Refused: acked.Refused}, nil)
+		})
+	})
+}
+
 // memberHeartbeat is extendLease with a report, once all coordinators can read one.
 func (g *Gateway) memberHeartbeat(rq *request, c *call.MemberHeartbeat) {
 	g.resolveExtension(rq, &c.ExtendLease, func(s *model.Subscription, req *call.ExtendLeases) {

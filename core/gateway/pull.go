@@ -30,6 +30,10 @@ func (g *Gateway) pull(rq *request, c *call.Pull) {
 		g.reply(rq, nil, err)
 		return
 	}
+	if c.Buffered != (call.Buffered{}) && (!c.Buffered.On || c.Detached == nil) {
+		g.reply(rq, nil, model.Invalid("buffered", "must be on, and requires detached leases"))
+		return
+	}
 	h := &pullHost{watchHost: watchHost{g.h, g}, rq: rq, c: c}
 	find(g, rq, h.look, func(f subscribed) { g.pulls.Start(h, c, f.s, f.t) })
 }
@@ -47,6 +51,9 @@ func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
 	found, err := lookSubscription(h.c.Subscription, named{})(catalog)
 	if err == nil && h.c.Detached != nil {
 		err = compat.Feature{Name: "a pull with detached leases", Since: compat.V2}.Check(catalog)
+	}
+	if err == nil {
+		err = call.CheckExactlyOnce(h.c.Subscription, &found.s.Settings, h.c.Buffered.On)
 	}
 	return found, err
 }

@@ -28,11 +28,19 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			upTo, _ := within(parts, c.UpTo, nil)
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
-			if !s.Settings.KeyOrdered || compat.Active(g.h.Catalog()) < compat.V5 {
+			// From version 6 on the coordinator decides, which may know of exactly-once delivery before this node.
+			version := compat.Active(g.h.Catalog())
+			if version < compat.V5 || (version == compat.V5 && !s.Settings.KeyOrdered) {
 				deliveries = nil
 			}
 			return &call.AckCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				UpTo: upTo, Offsets: offsets, Ends: ends, Deliveries: deliveries}
+		}
+		if s.Settings.Mode == model.ModeShared { // its coordinator never asks for the ends of the logs
+			askFor(g, rq, s.Coordinator, req(nil, nil), func(acked *call.Acked) {
+				g.reply(rq, &call.AckCallResult{Results: acked.Results, Refused: acked.Refused}, allFailed(acked.Results))
+			})
+			return
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.AckCallResult{Results: results}, allFailed(results))

@@ -139,6 +139,10 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
 	case s.Push.URL.IsSet() && s.Mode != model.ModeShared:
 		return model.Invalid("push", "requires shared mode; add key order to keep the order of each key")
+	case s.ExactlyOnce == model.On && s.Mode != model.ModeShared:
+		return model.Invalid("exactly_once_delivery", "requires shared mode")
+	case s.ExactlyOnce == model.On && s.Push.URL.IsSet():
+		return model.Invalid("exactly_once_delivery", "is not supported for push subscriptions")
 	}
 	return nil
 }

@@ -138,6 +138,8 @@ type SubscriptionSettings struct {
 	// These need cluster version 6.
 	CircuitBreaker Toggle
 	StuckAfter     time.Duration // 0: DefaultStuckAfter
+	// ExactlyOnce is Pub/Sub's exactly-once delivery. It admits only pulls with call.Buffered.
+	ExactlyOnce Toggle
 }
 
 // Toggle is a setting that is on or off. In a request, 0 leaves it as it is. Off is stored as 0.

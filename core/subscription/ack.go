@@ -112,7 +112,9 @@ func (m *Machine) flushAcks(h host.Group) {
 	c.partial = compat.Active(h.Catalog()) >= compat.V4
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
-		c.leases = appendAckedLeases(c.leases, len(c.acks), req)
+		if m.checksDeliveries(w.id) {
+			c.leases = appendAckedLeases(c.leases, len(c.acks), req)
+		}
 		c.acks = append(c.acks, ack{w.id, req.Member, req.Generation, w.items})
 	}
 	l.acking = m.proposeFor(h, c, waits...)
@@ -129,7 +131,7 @@ func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outco
 			m.scope(st).probesAcked(&c.acks[i], out.acks[i])
 			m.scope(st).syncBreaker(h)
 		}
-		m.finish(h, w, &call.Acked{Results: w.results}, nil)
+		m.finish(h, w, &call.Acked{Results: w.results, Refused: out.refused[i]}, nil)
 	}
 	m.flushAcks(h)
 	// What was all acked may now be given away, and there is room for more.
@@ -173,7 +175,9 @@ func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadS
 		m.finish(h, w, nil, err)
 		return
 	}
-	if (st.member(req.Member) == nil || ls.leavingNow(req.Member)) && !st.anyDetached(req.Offsets) {
+	hasSession := st.member(req.Member) != nil && !ls.leavingNow(req.Member)
+	needsResults := st.exactlyOnce.on && len(req.Offsets) > 0
+	if !hasSession && !needsResults && !st.anyDetached(req.Offsets) {
 		m.confirm(h, w, nil, st.sessionOver(req.Member))
 		return
 	}
@@ -182,7 +186,7 @@ func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadS
 		m.finish(h, w, nil, err)
 		return
 	}
-	m.finishExtend(h, w, st, done.entry, &call.Acked{Results: done.results})
+	m.finishExtend(h, w, st, done.entry, &call.Acked{Results: done.results, Refused: done.refused})
 }
 
 func checkExtension(by time.Duration) *model.Error {
@@ -196,6 +200,7 @@ func checkExtension(by time.Duration) *model.Error {
 type extendedLeases struct {
 	results []call.AckResult       // by partition
 	expired []call.PartitionOffset // see call.Assignment
+	refused []call.RefusedLease    // with exactly-once delivery
 	entry   *extendCommand         // for finishExtend
 	// expiring says that the end of a named lease is proposed, and not applied yet.
 	expiring bool

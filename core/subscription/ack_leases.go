@@ -31,6 +31,15 @@ func codeAckedLeases(c *wire.Codec, leases *[]ackedLease) {
 	})
 }
 
+// checksDeliveries reports whether the deliveries that an ack names can matter when its entry is applied.
+func (m *Machine) checksDeliveries(id model.SubscriptionID) bool {
+	st := m.state.subscriptions[id]
+	if st == nil {
+		return false
+	}
+	return st.keyed || st.exactlyOnce.on || m.lead.subscription(id).settings.ExactlyOnce == model.On
+}
+
 // appendAckedLeases adds the deliveries of a request, ordered by partition.
 func appendAckedLeases(leases []ackedLease, index int, req *call.AckCursors) []ackedLease {
 	first := len(leases)
@@ -70,7 +79,7 @@ func (p *partition) stillLeased(leases []ackedLease) (held intervals, ended *mod
 		// With key ordering, each message that was delivered and is not acked has a slot of its own.
 		for i, _ := p.slotAt(l.from); i < len(p.slots) && p.slots[i].offset < l.to; i++ {
 			s := &p.slots[i]
-			if s.out() && s.delivery == l.delivery {
+			if (s.out() && s.delivery == l.delivery) || s.acceptsLateAck(l.delivery) {
 				held.addOne(s.offset)
 			} else if ended == nil {
 				ended = model.Reasoned(model.FailedPrecondition, model.ReasonLeaseEnded, 0,

@@ -199,7 +199,10 @@ func (m *Machine) leavesDue(h host.Group, st *subscription, ls *leadSubscription
 	timeout := m.terms(h, st.id).session
 	for _, mb := range st.members {
 		s, l := ls.sessions[mb.id], leaving{mb.id, mb.joined}
-		if h.Now() >= s.heard.Add(timeout) || slices.Contains(ls.leaves, l) {
+		if h.Now() >= s.end(timeout) && st.keepsSession(&mb) {
+			s.kept = h.Now()
+		}
+		if h.Now() >= s.end(timeout) || slices.Contains(ls.leaves, l) {
 			due = append(due, l)
 		}
 	}

@@ -16,12 +16,13 @@ type outcome struct {
 	generation model.Generation // seek: the one it began
 	moved      []place          // seek to a snapshot: where it went
 	kept       call.CursorSnapshot
-	skipped    []call.Range       // skip: what lay between old and new cursors
-	acks       [][]call.AckResult // ack: by ack and item
-	lapses     []*model.Error     // lapse, return: by item
-	ended      []bool             // lapse: by item; that delivery's end was counted before
-	leases     []leased           // lease: by pull
-	wasPaused  bool               // pause
+	skipped    []call.Range          // skip: what lay between old and new cursors
+	acks       [][]call.AckResult    // ack: by ack and item
+	refused    [][]call.RefusedLease // ack: by ack
+	lapses     []*model.Error        // lapse, return: by item
+	ended      []bool                // lapse: by item; that delivery's end was counted before
+	leases     []leased              // lease: by pull
+	wasPaused  bool                  // pause
 }
 
 func (v *initCommand) apply(s *state) outcome {
@@ -116,32 +117,36 @@ func (v *assignCommand) apply(s *state) outcome {
 }
 
 func (v *ackCommand) apply(s *state) outcome {
-	out := outcome{acks: make([][]call.AckResult, 0, len(v.acks))}
+	out := outcome{acks: make([][]call.AckResult, 0, len(v.acks)),
+		refused: make([][]call.RefusedLease, len(v.acks))}
 	for i, a := range v.acks {
 		results := make([]call.AckResult, 0, len(a.items))
 		for _, item := range a.items {
-			results = append(results, s.ack(&a, item, v.leasesOf(i, item.partition), int(v.limit), v.partial))
+			result, refused := s.ack(&a, item, v.leasesOf(i, item.partition), int(v.limit), v.partial)
+			results, out.refused[i] = append(results, result), append(out.refused[i], refused...)
 		}
 		out.acks = append(out.acks, results)
 	}
 	return out
 }
 
-func (s *state) ack(a *ack, item ackItem, leases []ackedLease, limit int, partial bool) call.AckResult {
+func (s *state) ack(
+	a *ack, item ackItem, leases []ackedLease, limit int, partial bool,
+) (call.AckResult, []call.RefusedLease) {
 	sub := s.use(a.id)
 	if sub == nil {
-		return call.AckResult{Partition: item.partition, Err: gone(a.id)}
+		return call.AckResult{Partition: item.partition, Err: gone(a.id)}, nil
 	}
 	if err := sub.inRange(item.partition); err != nil {
-		return call.AckResult{Partition: item.partition, Err: err}
+		return call.AckResult{Partition: item.partition, Err: err}, nil
 	}
 	part := &sub.partitions[item.partition]
 	if item.void || !sub.accepts(a.member, a.generation, item.partition) {
-		return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: sub.fenced(a, item.partition)}
+		return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: sub.fenced(a, item.partition)}, nil
 	}
 	if sub.shared() && item.end() > part.edge() {
 		return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: model.Invalid("offsets",
-			"partition %d: offset %d was not delivered", item.partition, item.end()-1)}
+			"partition %d: offset %d was not delivered", item.partition, item.end()-1)}, nil
 	}
 	apply := func(item ackItem) *model.Error {
 		if partial {
@@ -149,17 +154,28 @@ func (s *state) ack(a *ack, item ackItem, leases []ackedLease, limit int, partia
 		}
 		return part.ack(item, limit)
 	}
+	ackAll := func(item ackItem) *model.Error {
+		sub.succeed(item)
+		if sub.keyed {
+			return part.ackInKeyOrder(item, apply)
+		}
+		return apply(item)
+	}
 	var err, ended *model.Error
-	if sub.keyed && len(leases) > 0 {
-		item.ahead, ended = part.stillLeased(leases)
-	}
-	sub.succeed(item)
+	var refused []call.RefusedLease
 	if sub.keyed {
-		err = part.ackInKeyOrder(item, apply)
-	} else {
-		err = apply(item)
+		sub.endStaleLeases(leases)
 	}
-	return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: cmp.Or(err, ended)}
+	switch {
+	case len(leases) > 0 && sub.exactlyOnce.on:
+		refused = sub.ackExactlyOnce(item, leases, ackAll)
+	case len(leases) > 0 && sub.keyed:
+		item.ahead, ended = part.stillLeased(leases)
+		err = ackAll(item)
+	default:
+		err = ackAll(item)
+	}
+	return call.AckResult{Partition: item.partition, Cursor: part.cursor, Err: cmp.Or(err, ended)}, refused
 }
 
 // ack takes an item in whole, or not at all when it would leave more ranges

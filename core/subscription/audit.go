@@ -64,7 +64,7 @@ func (ls *leadSubscription) auditTimers(a *audit.Report, st *subscription) {
 	timeout = min(max(timeout, minSessionTimeout), maxSessionTimeout)
 	for _, s := range ls.sessions { // order: see audit.Report
 		if !s.ending {
-			a.Deadline("a session", s.heard.Add(timeout), proposeRetry)
+			a.Deadline("a session", s.end(timeout), proposeRetry)
 		}
 	}
 	if ls.settings.ExpireWhenUnusedIn > 0 && len(st.members) == 0 && !st.ending {

@@ -122,7 +122,7 @@ func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, 
 }
 
 func (b *backlog) addKeyed(p *partition, n model.Partition, now model.Mono, t *terms) {
-	pb, takers := &b.partitions[n], keyHolders{}
+	pb, takers := &b.partitions[n], p.staleHolders()
 	pb.takers = make([]uint64, len(p.slots))
 	for i := range p.slots {
 		s := &p.slots[i]

@@ -288,6 +288,8 @@ var commandFields = map[kind]tagged.Fields[command]{
 		tagged.List(2, "an ack that names its deliveries", compat.V5,
 			func(c command) *[]ackedLease { return &c.(*ackCommand).leases }, codeAckedLeases),
 	),
+	kindDetachedLease: leaseFields(),
+	kindScanningLease: leaseFields(),
 	kindReason: tagged.Of(
 		tagged.Value(1, "the time of a failure", compat.V6,
 			func(c command) *bool { return &c.(*reasonCommand).why.timed }, (*wire.Codec).Bool),

@@ -49,7 +49,7 @@ func (l *leasePlan) keepLeases(p *leasePull) (skipped []call.Range) {
 func (l *leasePlan) held(n model.Partition) (out intervals) {
 	slots := l.sub.partitions[n].slots
 	for i := range slots {
-		if slots[i].out() && !slots[i].detached {
+		if slots[i].out() && (!slots[i].detached || slots[i].buffered.on) {
 			out.add(interval{slots[i].offset, slots[i].end()})
 		}
 	}

@@ -19,6 +19,8 @@ const (
 	ackHeld
 	// ackVoid: the message came back with an earlier one of its key and must follow it again.
 	ackVoid
+	// ackStale: like ackVoid, but a buffering consumer still has the message, so its lease lasts. See buffered.go.
+	ackStale
 )
 
 // superseded reports whether a later pull has begun, or another try of this one got messages.
@@ -64,7 +66,7 @@ func (p *partition) ackInKeyOrder(item ackItem, apply func(ackItem) *model.Error
 	for i := range end {
 		switch s := &p.slots[i]; {
 		case s.ack == ackHeld:
-		case s.ack == ackVoid || !item.ahead.has(s.offset):
+		case s.ack == ackVoid || s.ack == ackStale || !item.ahead.has(s.offset):
 			unacked[s.key] = s.key != keyless
 		case !s.detached || !unacked[s.key]:
 			ready.push(s.offset)

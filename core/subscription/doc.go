@@ -41,6 +41,7 @@
 //	runs.go       leases of many messages
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
+//	buffered.go   consumers that cannot drop messages; exactly_once.go  confirmed acks, nacks and extensions
 //
 // The replicated state has one released layout for both modes, so Apply still tells them apart.
 //
@@ -105,7 +106,9 @@
 //     of a key comes before what is not. The keys of all that lies below the
 //     frontier and is not acked are known, at most 10,000 a partition: beyond, a
 //     pull waits. Messages without a key are bound by no order.
-//   - Detached leases differ as call.Detached describes.
+//   - Detached leases differ as call.Detached and call.Buffered describe.
+//   - With exactly-once delivery an ack counts only while its lease lasts, and at
+//     most one delivery of a message is ever confirmed, up to the next seek.
 //
 // # Units
 //

@@ -77,6 +77,7 @@ type leadSubscription struct {
 type session struct {
 	joined uint64 // the member's number: another one is another session
 	heard  model.Mono
+	kept   model.Mono // when it last outlived its timeout; see keepsSession
 	// started is when the process began that pulls; 0: it did not say.
 	started model.Wall
 	ending  bool // its end is under way
@@ -87,6 +88,9 @@ type session struct {
 	lastProbe uint64          // see breaker.Gate.Quota
 	progress
 }
+
+// end returns when the session times out.
+func (s *session) end(timeout time.Duration) model.Mono { return max(s.heard, s.kept).Add(timeout) }
 
 func newLead(h host.Group, clock logtime.Clock) *lead {
 	return &lead{
@@ -207,7 +211,7 @@ func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription)
 	}
 	for _, mb := range st.members {
 		if s := ls.sessions[mb.id]; s != nil && !s.ending {
-			at = min(at, s.heard.Add(t.session))
+			at = min(at, s.end(t.session))
 		}
 	}
 	for _, b := range ls.burials { // the earliest of them, in whatever order

@@ -90,7 +90,9 @@ func (s *subscription) revoke(at place) {
 		return
 	}
 	if part.isLeased(at.offset) {
-		s.giveBack(at.partition, part.slotsOf(intervals{{at.offset, at.offset + 1}}), false, maxFailed, reason{})
+		// Messages that wait behind a hung handler must not hold up their key.
+		leases := part.withBufferedFollowers(part.slotsOf(intervals{{at.offset, at.offset + 1}})[0])
+		s.giveBack(at.partition, leases, false, maxFailed, reason{})
 	}
 }
 

@@ -20,7 +20,8 @@ import (
 // detached leases, and is written only if there are any. causesVersion likewise adds why attempts failed.
 // ownersVersion has the same layout, and says that the consumer groups have owners.
 // epochsVersion likewise says that their offsets have leader epochs.
-// controlsVersion adds pauses, circuit breakers, and since when messages have been failing.
+// controlsVersion adds pauses, circuit breakers, since when messages have been failing, buffered leases
+// and exactly-once delivery.
 const (
 	snapshotVersion = 8
 	timersVersion   = 9
@@ -62,6 +63,7 @@ type subscription struct {
 	breaker breaker.State
 	// exemptDelivery is the last delivery before the breaker closed. Failures up to it use no attempt.
 	exemptDelivery uint64
+	exactlyOnce    exactlyOnce
 }
 
 // member is a consumer whose session has not ended.
@@ -73,6 +75,7 @@ type member struct {
 	// named none) and by its delivery.
 	sequence, delivery uint64
 	token              uint64 // of its delivery: asked again, it gets the same
+	stream             uint64 // of its last pull; see call.Buffered
 }
 
 // partition is one partition's replicated state.
@@ -299,7 +302,7 @@ func (s *subscription) code(c *wire.Codec) {
 // hasControls reports whether a snapshot of the subscription needs cluster version 6.
 func (s *subscription) hasControls() bool {
 	isNew := func(f failure) bool { return f.since != 0 || f.deferred || f.excused > 0 || f.cause > causeRejected }
-	return s.pause.on || s.breaker.Enabled ||
+	return s.pause.on || s.breaker.Enabled || s.hasBuffered() || s.exactlyOnce.changed != 0 ||
 		slices.ContainsFunc(s.partitions, func(p partition) bool { return slices.ContainsFunc(p.failed, isNew) })
 }
 
@@ -308,6 +311,8 @@ func (s *subscription) codeControls(c *wire.Codec) {
 	s.pause.code(c)
 	s.breaker.Code(c)
 	wire.Uint(c, &s.exemptDelivery)
+	s.codeBuffered(c)
+	s.exactlyOnce.code(c)
 	for p := range s.partitions {
 		part := &s.partitions[p]
 		wire.Uint(c, &part.exemptTo)

@@ -36,6 +36,9 @@ func ScopeMember(caller auth.Caller, c call.Client, random func() uint64) (call.
 	case *call.ExtendLease:
 		v = new(*v)
 		c, member = v, &v.Member
+	case *call.ChangeLeases:
+		v = new(*v)
+		c, member = v, &v.Member
 	case *call.MemberHeartbeat:
 		v = new(*v)
 		c, member = v, &v.Member

@@ -51,6 +51,9 @@ var Subscription = Table[model.SubscriptionSettings]{[]row[model.SubscriptionSet
 	subscriptionSetting[time.Duration]{name: "stuck_after", check: between(minTimeout, maxStuckAfter), optional: true,
 		tag: FirstTag + 1, since: compat.V6, code: (*wire.Codec).Duration,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.StuckAfter }},
+	subscriptionSetting[model.Toggle]{name: "exactly_once_delivery", check: checkToggle, reset: model.Off, optional: true,
+		tag: FirstTag + 2, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.ExactlyOnce }},
 }}
 
 func checkToggle(name string, t model.Toggle) *model.Error {

@@ -76,6 +76,11 @@ var notDrawn = map[string]string{
 	"CreateSubscriptionCall.Options.KafkaConfig":       "it is for topics",
 	"CreateSubscriptionCall.Options.RemoveKafkaConfig": "it is for topics",
 
+	"Pull.Buffered": "the Pub/Sub workload",
+	"ChangeLeases":  "the Pub/Sub workload",
+	"CreateSubscriptionCall.Settings.ExactlyOnce": "the Pub/Sub workload",
+	"UpdateSubscription.Settings.ExactlyOnce":     "the tests of the Pub/Sub listener",
+
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
 }

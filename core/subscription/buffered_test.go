@@ -1,0 +1,119 @@
+package subscription
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func bufferedBench(t *testing.T, settings model.SubscriptionSettings) *bench {
+	settings.MinBackoff, settings.MaxBackoff = time.Millisecond, time.Millisecond
+	b := sharedBench(t, 1, settings)
+	b.Cat.Cluster = compat.V6
+	def, _ := b.Cat.SubscriptionByID(b.nextID)
+	def.Changed = 1
+	return b
+}
+
+// bufferedPull offers the offsets below end, all of one key, for a minute.
+func (b *bench) bufferedPull(m model.MemberID, stream uint64, end model.Offset) *call.Delivered {
+	b.Helper()
+	b.Advance(time.Millisecond)
+	sequence := uint64(b.Mono)
+	b.grant(m, sequence)
+	req := b.detachedRead(sequence, 0, end)
+	req.Member, req.Buffered = m, call.Buffered{On: true, Stream: stream}
+	return must[*call.Delivered](b, req)
+}
+
+func (b *bench) ackNamed(d *call.Delivered, offsets ...model.Offset) *call.Acked {
+	b.Helper()
+	return must[*call.Acked](b, &call.AckCursors{Target: target(), Member: "anyone", Generation: d.Generation,
+		Offsets: at(0, offsets...), Deliveries: slices.Repeat([]uint64{d.Delivery}, len(offsets))})
+}
+
+func TestBufferedKeyStaysWithItsHolderAfterANack(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	first := b.bufferedPull("a", 1, 3)
+	b.giveBack("anyone", first, 0, 0)
+	b.restartFromSnapshot()
+	b.wantSnapshotVersion(compat.V6)
+	b.wantGave(b.bufferedPull("b", 0, 4))
+	again := b.bufferedPull("a", 1, 4)
+	b.wantGave(again, got{0, 2})
+	b.ackNamed(again, 0)
+	b.ackNamed(first, 1)
+	b.wantGave(b.bufferedPull("b", 0, 4))
+	b.keepAlive(61 * time.Second) // the lease of offset 2 expires, and uses no attempt
+	b.wantGave(b.bufferedPull("b", 0, 4), got{1, 1}, got{2, 1}, got{3, 1})
+}
+
+func TestSkippingAHungMessageFreesItsBufferedKey(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	b.bufferedPull("a", 1, 3)
+	must[*call.Empty](b, &call.SkipDelivery{Target: target(), Discard: true})
+	b.wantGave(b.bufferedPull("b", 0, 3), got{1, 1}, got{2, 1})
+}
+
+func TestBufferedMemberKeepsItsLeasesThroughAReconnect(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true, MaxInFlightMember: 3})
+	first := b.bufferedPull("a", 1, 2)
+	b.keepAlive(30 * time.Second)
+	b.restartFromSnapshot()
+	b.keepAlive(20 * time.Second)
+	if room := b.grant("a", uint64(b.Mono)).Room; room != 1 {
+		t.Errorf("the member has room for %d messages; want 1", room)
+	}
+	b.wantGave(b.bufferedPull("a", 2, 3))
+	b.restartFromSnapshot()
+	b.wantGave(b.bufferedPull("a", 2, 3))
+	b.ackNamed(first, 0, 1)
+	last := b.bufferedPull("a", 2, 3)
+	b.wantGave(last, got{2, 1})
+	b.ackNamed(last, 2)
+	b.keepAlive(11 * time.Second)
+	b.wantSnapshotVersion(compat.V1) // the member has gone
+}
+
+func TestExactlyOnceTellsARetryFromAStaleAckAfterAFailover(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{ExactlyOnce: model.On})
+	first := b.bufferedPull("a", 0, 3)
+	b.ackNamed(first, 1)
+	b.keepAlive(61 * time.Second)
+	second := b.bufferedPull("b", 0, 3)
+	b.wantGave(second, got{0, 2}, got{2, 2})
+	b.ackNamed(second, 0)
+	b.restartFromSnapshot()
+	refused := b.ackNamed(first, 0, 1, 2).Refused
+	if len(refused) != 2 || refused[0].Offset != 0 || refused[1].Offset != 2 {
+		t.Errorf("refused %+v; want offsets 0 and 2", refused)
+	}
+	if acked := b.ackNamed(second, 0, 2); len(acked.Refused) > 0 || acked.Results[0].Cursor != 3 {
+		t.Errorf("got %+v; want cursor 3", acked)
+	}
+	_ = b.fails(b.detachedRead(1, 3, 4), model.FailedPrecondition, "")
+	_ = b.fails(&call.AckCursors{Target: target(), Member: "a", Offsets: at(0, 0)}, model.FailedPrecondition, "")
+}
+
+func TestEndedLeasesAreBoundedAndIndependentOfRuns(t *testing.T) {
+	whole := exactlyOnce{exactlyOnceSetting: exactlyOnceSetting{on: true}}
+	split := whole
+	for delivery := uint64(1); delivery <= maxEndedLeases+2; delivery++ {
+		whole.record(endedLease{delivery: delivery, interval: interval{0, 3}})
+		for _, o := range []model.Offset{2, 0, 1} {
+			split.record(endedLease{delivery: delivery, interval: interval{o, o + 1}})
+		}
+		whole.trim()
+		split.trim()
+	}
+	if len(whole.ended) != maxEndedLeases || !slices.Equal(whole.ended, split.ended) {
+		t.Errorf("%d and %d ranges differ, or are not %d", len(whole.ended), len(split.ended), maxEndedLeases)
+	}
+	if whole.wasAckedBy(&returned{delivery: 2}) || !whole.wasAckedBy(&returned{delivery: 3, offset: 3}) {
+		t.Error("a forgotten lease must not be confirmed, and a known one must be")
+	}
+}

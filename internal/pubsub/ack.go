@@ -35,12 +35,16 @@ type leaseGroup struct {
 	leaseChange
 	offsets    []call.PartitionOffset
 	deliveries []uint64
+	ids        []string // as the client sent them
+	refused    refusals // by the last call
 }
 
 // leaseChanges collects a request's changes, so that an invalid request changes nothing.
 type leaseChanges struct {
 	subscription string
+	exactlyOnce  bool // a malformed ID fails by itself
 	groups       []*leaseGroup
+	malformed    []string
 }
 
 func (s *server) acknowledge(ctx context.Context, req *pubsubpb.AcknowledgeRequest) (*emptypb.Empty, error) {
@@ -69,19 +73,26 @@ func checkLeaseSeconds(field string, least int32, values ...int32) error {
 	return nil
 }
 
-func (s *server) changeAll(ctx context.Context, subscription string, ids []string, seconds int32) error {
-	sub, err := s.resolveSubscription(ctx, subscription)
+func (s *server) changeAll(ctx context.Context, name string, ids []string, seconds int32) error {
+	sub, err := s.resolveSubscription(ctx, name)
 	if err != nil {
-		return err
+		return s.failAll(err)
 	}
 	if len(ids) == 0 {
 		return model.Invalid("ack_ids", "must not be empty")
 	}
-	changes := leaseChanges{subscription: subscription}
-	if err := changes.add("ack_ids", ids, func(int) int32 { return seconds }); err != nil {
-		return err
+	changes := leaseChanges{subscription: name, exactlyOnce: sub.exactlyOnce()}
+	err = changes.add("ack_ids", ids, func(int) int32 { return seconds })
+	if err == nil {
+		err = s.changeLeases(ctx, sub, changes.groups)
 	}
-	return s.changeLeases(ctx, sub, changes.groups)
+	switch {
+	case err == nil:
+		return changes.refusals().toError(ctx, ids)
+	case sub.exactlyOnce():
+		return s.failAll(err)
+	}
+	return err
 }
 
 func (c *leaseChanges) add(field string, ids []string, seconds func(index int) int32) error {
@@ -91,6 +102,10 @@ func (c *leaseChanges) add(field string, ids []string, seconds func(index int) i
 	codec, groups := newAckIDCodec(c.subscription), map[leaseChange]*leaseGroup{}
 	for i, text := range ids {
 		id, ok := codec.parse(text)
+		if !ok && c.exactlyOnce {
+			c.malformed = append(c.malformed, text)
+			continue
+		}
 		if !ok {
 			return model.Invalid(field, "%.80q is not an ack ID of %s", text, c.subscription)
 		}
@@ -104,13 +119,14 @@ func (c *leaseChanges) add(field string, ids []string, seconds func(index int) i
 			groups[change], c.groups = group, append(c.groups, group)
 		}
 		group.offsets, group.deliveries = append(group.offsets, id.PartitionOffset), append(group.deliveries, id.delivery)
+		group.ids = append(group.ids, text)
 	}
 	return nil
 }
 
 // changeLeases is safe to repeat. A throttled ack does not keep back the other groups, because one of
 // them may have the ack that makes room.
-func (s *server) changeLeases(ctx context.Context, sub *model.Subscription, groups []*leaseGroup) error {
+func (s *server) changeLeases(ctx context.Context, sub *subscription, groups []*leaseGroup) error {
 	var throttled error
 	for _, group := range groups {
 		err := s.changeGroup(ctx, sub, group)
@@ -123,22 +139,33 @@ func (s *server) changeLeases(ctx context.Context, sub *model.Subscription, grou
 	return throttled
 }
 
-// changeGroup makes one call. As in Google's service, an outdated ack ID is no error.
-func (s *server) changeGroup(ctx context.Context, sub *model.Subscription, group *leaseGroup) error {
-	if group.generation < model.FirstGeneration(sub.ID) {
-		return nil // a deleted subscription of this name, whose partitions may not exist
-	}
-	result, failure := s.backend.Call(ctx, group.request(sub), 0)
-	failures := []*model.Error{failure}
-	if acked, ok := result.(*call.AckCallResult); ok && failure == nil {
-		for _, partition := range acked.Results {
-			failures = append(failures, partition.Err)
+// changeGroup makes one call. As in Google's service, an outdated ack ID is no error. With exactly-once delivery
+// it is noted in group.refused.
+func (s *server) changeGroup(ctx context.Context, sub *subscription, group *leaseGroup) error {
+	var result call.AckCallResult
+	var failure *model.Error
+	// An earlier generation belongs to a deleted subscription of this name, whose partitions may not exist.
+	allOutdated := group.generation < model.FirstGeneration(sub.ID)
+	if !allOutdated {
+		var response call.ClientResult
+		response, failure = s.backend.Call(ctx, group.request(sub), 0)
+		if acked, ok := response.(*call.AckCallResult); ok && failure == nil {
+			result = *acked
 		}
+		allOutdated = failure != nil
+	}
+	failures := []*model.Error{failure}
+	for _, partition := range result.Results {
+		failures = append(failures, partition.Err)
 	}
 	for _, failure := range failures {
-		if failure != nil && failure.Reason != model.ReasonFenced {
+		if failure != nil && failure.Reason != model.ReasonFenced && failure.Reason != model.ReasonLeaseEnded {
 			return failure
 		}
+	}
+	// The coordinator may know of the setting before this node.
+	if sub.exactlyOnce() || len(result.Refused) > 0 {
+		group.noteRefusals(&result, allOutdated)
 	}
 	return nil
 }
@@ -148,16 +175,23 @@ func (g *leaseGroup) isThrottledAck(err error) bool {
 	return g.seconds == acknowledged && failure != nil && failure.Reason == model.ReasonThrottled
 }
 
-func (g *leaseGroup) request(sub *model.Subscription) call.Client {
-	switch g.seconds {
-	case acknowledged:
-		return &call.Ack{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets}
-	case 0:
+func (g *leaseGroup) request(sub *subscription) call.Client {
+	change := call.ExtendLease{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets,
+		Deliveries: g.deliveries, Extension: time.Duration(g.seconds) * time.Second}
+	switch {
+	case g.seconds == acknowledged:
+		ack := &call.Ack{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets}
+		if sub.buffered { // other leases with key order would accept no late ack at all
+			ack.Deliveries = g.deliveries
+		}
+		return ack
+	case sub.exactlyOnce():
+		return (*call.ChangeLeases)(&change)
+	case g.seconds == 0:
 		return &call.Nack{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets,
 			Deliveries: g.deliveries}
 	}
-	return &call.ExtendLease{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets,
-		Deliveries: g.deliveries, Extension: time.Duration(g.seconds) * time.Second}
+	return &change
 }
 
 // transient returns err if repeating the call may succeed, and otherwise nil.

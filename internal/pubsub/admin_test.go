@@ -158,7 +158,6 @@ func TestSubscriptionSettings(t *testing.T) {
 		"retry_policy:{maximum_backoff{seconds:1}}":    codes.InvalidArgument,
 		"dead_letter_policy:{max_delivery_attempts:5}": codes.InvalidArgument,
 		"filter:'a = b'":                               codes.InvalidArgument,
-		"enable_exactly_once_delivery:true":            codes.Unimplemented,
 		"push_config:{oidc_token{}}":                   codes.Unimplemented,
 		"bigquery_config:{table:'x'}":                  codes.Unimplemented,
 		"detached:true":                                codes.Unimplemented,

@@ -59,6 +59,7 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Client: clientinfo.Of(ctx), Unpacked: true,
 		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages),
 		MaxBytes:    s.backend.ReadLimitFor(ctx, maxPullBytes),
+		Buffered:    call.Buffered{On: sub.buffered},
 		Detached:    &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}
 	if !req.GetReturnImmediately() { //nolint:staticcheck // Deprecated, but clients still send it.
 		pull.Wait = s.backend.BoundWait(ctx, pullWait)
@@ -79,7 +80,7 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 
 // nackUnsent makes messages that did not reach the client available again, without using an attempt.
 // Messages that cannot be decoded are left to expire, so that they become dead letters in the end.
-func (s *server) nackUnsent(ctx context.Context, sub *model.Subscription, result *call.PullResult, cause error) {
+func (s *server) nackUnsent(ctx context.Context, sub *subscription, result *call.PullResult, cause error) {
 	if e, ok := errors.AsType[*model.Error](cause); ok && e.Code == model.DataLoss || len(result.Ranges) == 0 {
 		return
 	}

@@ -143,8 +143,9 @@ func testFlowControl(q queue, limits *streamRequest) {
 	s := q.stream(limits)
 	ids := s.expect("a b")
 	s.send(&streamRequest{}).expect("") // a keepalive
-	s.send(&streamRequest{AckIds: ids[:1]}).expect("c")
-	s.send(&streamRequest{ModifyDeadlineAckIds: ids[1:], ModifyDeadlineSeconds: []int32{0}}).expect("b c")
+	later := s.send(&streamRequest{AckIds: ids[:1]}).expect("c")
+	s.send(&streamRequest{ModifyDeadlineAckIds: ids[1:], ModifyDeadlineSeconds: []int32{0}}).expect("b")
+	s.send(&streamRequest{AckIds: later}).expect("c")
 }
 
 func testReconnect(q queue) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -93,7 +94,7 @@ func parseNewName(name, parent string, c collection) (resourceName, error) {
 
 // resolveSubscription returns a subscription's definition from this node's catalog. It contacts
 // the metadata leader only if the name is unknown.
-func (s *server) resolveSubscription(ctx context.Context, name string) (*model.Subscription, error) {
+func (s *server) resolveSubscription(ctx context.Context, name string) (*subscription, error) {
 	if _, err := parseName("subscription", name, subscriptions); err != nil {
 		return nil, err
 	}
@@ -101,5 +102,13 @@ func (s *server) resolveSubscription(ctx context.Context, name string) (*model.S
 	if err != nil {
 		return nil, err
 	}
-	return &found.Subscription, nil
+	return &subscription{found.Subscription, found.ClusterVersion >= compat.V6}, nil
 }
+
+// subscription is what the delivery methods know of one.
+type subscription struct {
+	model.Subscription
+	buffered bool // the cluster version allows call.Buffered
+}
+
+func (s *subscription) exactlyOnce() bool { return s.Settings.ExactlyOnce == model.On }

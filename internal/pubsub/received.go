@@ -17,7 +17,7 @@ import (
 
 // receivedMessages converts a pull's result. name is the subscription as the client wrote it.
 func (s *server) receivedMessages(
-	ctx context.Context, name string, sub *model.Subscription, result *call.PullResult,
+	ctx context.Context, name string, sub *subscription, result *call.PullResult,
 ) ([]*pubsubpb.ReceivedMessage, error) {
 	if result.Generation >= model.FirstGeneration(sub.ID+1) {
 		return nil, model.Errorf(model.Unavailable, "%s was created again during the request; retry", name)

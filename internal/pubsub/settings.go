@@ -16,6 +16,8 @@ const (
 	minAckDeadlineSeconds, maxAckDeadlineSeconds = 10, 600
 	minDeliveryAttempts, maxDeliveryAttempts     = 5, 100
 
+	exactlyOnceAckDeadlineSeconds = 60 // the default with exactly-once delivery
+
 	defaultTTL = 31 * day
 
 	// The smallest native values, because zero means "default" or "unchanged".
@@ -35,6 +37,8 @@ type subscriptionChange struct {
 	topic    *model.Topic
 	push     model.Push // before the change
 	settings model.SubscriptionSettings
+
+	wasExactlyOnce bool
 }
 
 // convert converts the given fields of sub, or all mutable ones if fields is nil.
@@ -43,13 +47,23 @@ func (c *subscriptionChange) convert(sub *pubsubpb.Subscription, fields fieldSet
 		"retain_acked_messages", "message_retention_duration", "expiration_policy.ttl",
 		"dead_letter_policy.dead_letter_topic", "dead_letter_policy.max_delivery_attempts",
 		"retry_policy.minimum_backoff", "retry_policy.maximum_backoff",
-		"push_config", "bigquery_config.", "cloud_storage_config.", "bigtable_config.")
+		"enable_exactly_once_delivery", "push_config", "bigquery_config.", "cloud_storage_config.", "bigtable_config.")
 	wanted := func(field string) bool { return err == nil && (fields == nil || fields[field]) }
 	if wanted("labels") {
 		err = c.replace(sub.GetLabels())
 	}
 	if wanted("ack_deadline_seconds") {
-		err = c.setAckDeadline(cmp.Or(sub.GetAckDeadlineSeconds(), minAckDeadlineSeconds))
+		byDefault := int32(minAckDeadlineSeconds)
+		if sub.GetEnableExactlyOnceDelivery() {
+			byDefault = exactlyOnceAckDeadlineSeconds
+		}
+		err = c.setAckDeadline(cmp.Or(sub.GetAckDeadlineSeconds(), byDefault))
+	}
+	// An unchanged false sets nothing, so it needs no cluster version.
+	if wanted("enable_exactly_once_delivery") && sub.GetEnableExactlyOnceDelivery() {
+		c.settings.ExactlyOnce = model.On
+	} else if wanted("enable_exactly_once_delivery") && c.wasExactlyOnce {
+		c.settings.ExactlyOnce = model.Off
 	}
 	if wanted("retain_acked_messages") {
 		c.setFlag(retainAckedLabel, sub.GetRetainAckedMessages())
@@ -150,6 +164,7 @@ func subscriptionProto(d *model.Subscription, t *model.Topic) *pubsubpb.Subscrip
 		AckDeadlineSeconds: int32(settings.AckDeadline / time.Second), EnableMessageOrdering: settings.KeyOrdered,
 		RetainAckedMessages: d.Labels.Get(retainAckedLabel) != "", State: pubsubpb.Subscription_ACTIVE,
 		PushConfig: pushProto(settings.Push), ExpirationPolicy: &pubsubpb.ExpirationPolicy{}, RetryPolicy: retryPolicyOf(d),
+		EnableExactlyOnceDelivery: settings.ExactlyOnce == model.On,
 	}
 	if native, err := translateFilter(d.Labels.Get(filterLabel)); err == nil && native == settings.Filter {
 		out.Filter = d.Labels.Get(filterLabel)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,11 +37,11 @@ type pullStream struct {
 	server *server
 	stream connect.ServerStream
 	first  *pubsubpb.StreamingPullRequest
-	member model.MemberID
+	member streamMember
 	client call.ClientInfo
 	unsent *call.PullResult // leased, but not yet sent to the client
 
-	subscription atomic.Pointer[model.Subscription]
+	subscription atomic.Pointer[subscription]
 	leaseSeconds atomic.Int32
 
 	ackRetries  sync.WaitGroup
@@ -51,8 +52,7 @@ type pullStream struct {
 }
 
 func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
-	p := &pullStream{server: s, stream: stream, first: &pubsubpb.StreamingPullRequest{}, member: randomMember("stream"),
-		client: clientinfo.Of(ctx)}
+	p := &pullStream{server: s, stream: stream, first: &pubsubpb.StreamingPullRequest{}, client: clientinfo.Of(ctx)}
 	if err := p.open(ctx); err != nil {
 		return err
 	}
@@ -66,12 +66,16 @@ func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream conne
 		}
 		cancel(err)
 	}()
-	for sequence := uint64(1); ctx.Err() == nil; sequence++ {
-		if err := retryTransient(ctx, func() error { return p.deliver(ctx, sequence) }); err != nil {
+	for ; ctx.Err() == nil; p.member.sequence++ {
+		err := retryTransient(ctx, func() error { return p.deliver(ctx) })
+		if p.member.isDisplaced(err) {
+			p.member.next()
+		} else if err != nil {
 			cancel(err)
-			if p.unsent != nil {
-				s.nackUnsent(ctx, p.subscription.Load(), p.unsent, err)
-			}
+		}
+		if p.unsent != nil {
+			s.nackUnsent(ctx, p.subscription.Load(), p.unsent, err)
+			p.unsent = nil
 		}
 	}
 	if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
@@ -91,6 +95,7 @@ func (p *pullStream) open(ctx context.Context) error {
 		return err
 	}
 	p.subscription.Store(sub)
+	p.member = newStreamMember(p.first.GetClientId(), sub)
 	if err := checkLeaseSeconds("stream_ack_deadline_seconds", 1, p.first.GetStreamAckDeadlineSeconds()); err != nil {
 		return err
 	}
@@ -100,25 +105,27 @@ func (p *pullStream) open(ctx context.Context) error {
 	return p.stream.SendHeaders()
 }
 
-// close frees the stream's place among the members. Its leases remain.
+// close frees the stream's place among the members, unless the client may reconnect to it. Its leases remain.
 func (p *pullStream) close(ctx context.Context) {
 	p.sendMu.Lock()
 	p.closed = true
 	p.sendMu.Unlock()
-	p.server.cleanUp(ctx, &call.LeaveSubscription{Subscription: p.subscription.Load().Ref(), Member: p.member})
+	if p.member.client == "" {
+		p.server.cleanUp(ctx, &call.LeaveSubscription{Subscription: p.subscription.Load().Ref(), Member: p.member.name})
+	}
 }
 
 // deliver pulls once and sends the messages. Repeating a sequence number repeats its messages,
 // so a failed pull leaves no gap in a key's order.
-func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
+func (p *pullStream) deliver(ctx context.Context) error {
 	s, name := p.server, p.first.GetSubscription()
 	sub, err := s.resolveSubscription(ctx, name)
 	if err != nil {
 		return err
 	}
 	p.subscription.Store(sub)
-	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member, PullSequence: sequence, Unpacked: true,
-		Client:      p.client,
+	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member.name, PullSequence: p.member.sequence, Unpacked: true,
+		Client: p.client, Buffered: p.member.buffered(sub),
 		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxPullBytes),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),
@@ -141,7 +148,11 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 			return err
 		}
 	}
-	if err = p.send(messages); err == nil {
+	// The pull may have waited while exactly-once delivery was switched on, and the client must know before it acks.
+	if current, err := s.resolveSubscription(ctx, name); err == nil && current.ID == sub.ID {
+		p.subscription.Store(current)
+	}
+	if err = p.send(&pubsubpb.StreamingPullResponse{ReceivedMessages: messages}); err == nil {
 		p.unsent = nil
 	}
 	return err
@@ -150,15 +161,16 @@ func (p *pullStream) deliver(ctx context.Context, sequence uint64) error {
 func (p *pullStream) lease() time.Duration { return time.Duration(p.leaseSeconds.Load()) * time.Second }
 
 // send includes the properties in every response, because clients stop ordering without them.
-func (p *pullStream) send(messages []*pubsubpb.ReceivedMessage) error {
+func (p *pullStream) send(res *pubsubpb.StreamingPullResponse) error {
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
 	if p.closed {
 		return io.EOF
 	}
-	return p.stream.Send(&pubsubpb.StreamingPullResponse{ReceivedMessages: messages,
-		SubscriptionProperties: &pubsubpb.StreamingPullResponse_SubscriptionProperties{
-			MessageOrderingEnabled: p.subscription.Load().Settings.KeyOrdered}})
+	sub := p.subscription.Load()
+	res.SubscriptionProperties = &pubsubpb.StreamingPullResponse_SubscriptionProperties{
+		MessageOrderingEnabled: sub.Settings.KeyOrdered, ExactlyOnceDeliveryEnabled: sub.exactlyOnce()}
+	return p.stream.Send(res)
 }
 
 // serveRequests handles the requests after the first. It returns io.EOF if the client closes its side.
@@ -175,7 +187,7 @@ func (p *pullStream) serveRequests(ctx context.Context) error {
 			return err
 		}
 		if p.first.GetProtocolVersion() >= 1 && len(req.GetAckIds())+len(req.GetModifyDeadlineAckIds()) == 0 {
-			if err := p.send(nil); err != nil { // the response to a keepalive
+			if err := p.send(&pubsubpb.StreamingPullResponse{}); err != nil { // the response to a keepalive
 				return err
 			}
 		}
@@ -205,24 +217,26 @@ func (p *pullStream) apply(ctx context.Context, req *pubsubpb.StreamingPullReque
 	if len(ids) != len(seconds) {
 		return model.Invalid("modify_deadline_seconds", "has %d entries for %d ack IDs", len(seconds), len(ids))
 	}
-	changes := leaseChanges{subscription: p.first.GetSubscription()}
+	sub := p.subscription.Load()
+	acks := leaseChanges{subscription: p.first.GetSubscription(), exactlyOnce: sub.exactlyOnce()}
+	deadlines := acks
 	if err := cmp.Or(
 		onlyFields(req, "subscription", "ack_ids", "modify_deadline_seconds", "modify_deadline_ack_ids", "client_id",
 			"stream_ack_deadline_seconds", "max_outstanding_messages", "max_outstanding_bytes", "protocol_version"),
 		checkLeaseSeconds("stream_ack_deadline_seconds", 0, req.GetStreamAckDeadlineSeconds()),
 		checkLeaseSeconds("modify_deadline_seconds", 0, seconds...),
-		changes.add("ack_ids", req.GetAckIds(), func(int) int32 { return acknowledged }),
-		changes.add("modify_deadline_ack_ids", ids, func(i int) int32 { return seconds[i] }),
+		acks.add("ack_ids", req.GetAckIds(), func(int) int32 { return acknowledged }),
+		deadlines.add("modify_deadline_ack_ids", ids, func(i int) int32 { return seconds[i] }),
 	); err != nil {
 		return err
 	}
 	if lease := req.GetStreamAckDeadlineSeconds(); lease != 0 {
 		p.leaseSeconds.Store(lease)
 	}
-	for _, group := range changes.groups {
+	for _, group := range slices.Concat(acks.groups, deadlines.groups) {
 		err := retryTransient(ctx, func() error {
-			err := p.server.changeGroup(ctx, p.subscription.Load(), group)
-			if group.isThrottledAck(err) {
+			err := p.server.changeGroup(ctx, sub, group)
+			if group.isThrottledAck(err) && !sub.exactlyOnce() {
 				p.retryInBackground(ctx, group)
 				return nil
 			}
@@ -232,11 +246,15 @@ func (p *pullStream) apply(ctx context.Context, req *pubsubpb.StreamingPullReque
 			return err
 		}
 	}
-	return nil
+	if !sub.exactlyOnce() || len(req.GetAckIds())+len(ids) == 0 {
+		return nil
+	}
+	return p.send(&pubsubpb.StreamingPullResponse{AcknowledgeConfirmation: acks.refusals().confirmAcks(req.GetAckIds()),
+		ModifyAckDeadlineConfirmation: deadlines.refusals().confirmDeadlines(ids)})
 }
 
 // retryInBackground repeats a throttled ack while the stream reads on, because the ack that makes room may be
-// in a later request. A stream confirms no acks, so one that is given up only causes a redelivery.
+// in a later request. The ack is not confirmed, so giving it up only causes a redelivery.
 func (p *pullStream) retryInBackground(ctx context.Context, group *leaseGroup) {
 	weight := int64(max(len(group.offsets), minRetryWeight))
 	if p.retryWeight.Load()+weight > maxAckIDs {

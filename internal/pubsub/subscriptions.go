@@ -79,7 +79,8 @@ func (s *server) updateSubscription(
 	if err != nil {
 		return nil, err
 	}
-	c := subscriptionChange{labelPatch: labelPatch{old: d.Labels}, topic: &found.Topic, push: d.Settings.Push}
+	c := subscriptionChange{labelPatch: labelPatch{old: d.Labels}, topic: &found.Topic, push: d.Settings.Push,
+		wasExactlyOnce: d.Settings.ExactlyOnce == model.On}
 	if err := c.convert(sub, fields); err != nil {
 		return nil, err
 	}

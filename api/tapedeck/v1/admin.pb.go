@@ -2201,9 +2201,11 @@ type GetSubscriptionResponse struct {
 	// Set while the subscription is paused.
 	Pause *Pause `protobuf:"bytes,36,opt,name=pause,proto3" json:"pause,omitempty"`
 	// Set if the subscription has a circuit breaker.
-	Breaker       *BreakerStatus `protobuf:"bytes,37,opt,name=breaker,proto3" json:"breaker,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Breaker *BreakerStatus `protobuf:"bytes,37,opt,name=breaker,proto3" json:"breaker,omitempty"`
+	// As in Subscription.
+	ExactlyOnceDelivery bool `protobuf:"varint,38,opt,name=exactly_once_delivery,json=exactlyOnceDelivery,proto3" json:"exactly_once_delivery,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GetSubscriptionResponse) Reset() {
@@ -2508,6 +2510,13 @@ func (x *GetSubscriptionResponse) GetBreaker() *BreakerStatus {
 		return x.Breaker
 	}
 	return nil
+}
+
+func (x *GetSubscriptionResponse) GetExactlyOnceDelivery() bool {
+	if x != nil {
+		return x.ExactlyOnceDelivery
+	}
+	return false
 }
 
 type isGetSubscriptionResponse_Start interface {
@@ -2970,9 +2979,11 @@ type Subscription struct {
 	Push           *PushSettings `protobuf:"bytes,24,opt,name=push,proto3" json:"push,omitempty"`
 	CircuitBreaker bool          `protobuf:"varint,26,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
 	// Unset if it has the default.
-	StuckAfter    *durationpb.Duration `protobuf:"bytes,27,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StuckAfter *durationpb.Duration `protobuf:"bytes,27,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
+	// Set through the Pub/Sub API. Only clients of that API can then consume the subscription.
+	ExactlyOnceDelivery bool `protobuf:"varint,28,opt,name=exactly_once_delivery,json=exactlyOnceDelivery,proto3" json:"exactly_once_delivery,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -3207,6 +3218,13 @@ func (x *Subscription) GetStuckAfter() *durationpb.Duration {
 		return x.StuckAfter
 	}
 	return nil
+}
+
+func (x *Subscription) GetExactlyOnceDelivery() bool {
+	if x != nil {
+		return x.ExactlyOnceDelivery
+	}
+	return false
 }
 
 type isSubscription_Start interface {
@@ -5193,7 +5211,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\x86\x0f\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xba\x0f\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5244,7 +5262,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"stuckAfter\x124\n" +
 	"\tdiagnosis\x18# \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12(\n" +
 	"\x05pause\x18$ \x01(\v2\x12.tapedeck.v1.PauseR\x05pause\x124\n" +
-	"\abreaker\x18% \x01(\v2\x1a.tapedeck.v1.BreakerStatusR\abreaker\x1a9\n" +
+	"\abreaker\x18% \x01(\v2\x1a.tapedeck.v1.BreakerStatusR\abreaker\x122\n" +
+	"\x15exactly_once_delivery\x18& \x01(\bR\x13exactlyOnceDelivery\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
@@ -5288,8 +5307,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
 	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xf4\n" +
-	"\n" +
+	"\x10_next_page_token\"\xa8\v\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5324,7 +5342,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04push\x18\x18 \x01(\v2\x19.tapedeck.v1.PushSettingsR\x04push\x12'\n" +
 	"\x0fcircuit_breaker\x18\x1a \x01(\bR\x0ecircuitBreaker\x12:\n" +
 	"\vstuck_after\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"stuckAfter\x1a9\n" +
+	"stuckAfter\x122\n" +
+	"\x15exactly_once_delivery\x18\x1c \x01(\bR\x13exactlyOnceDelivery\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +

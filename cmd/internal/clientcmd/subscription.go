@@ -166,6 +166,9 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 	if s.GetKeyOrdered() {
 		mode += ", by key"
 	}
+	if s.GetExactlyOnceDelivery() {
+		mode += ", exactly once"
+	}
 	minBackoff := cmp.Or(s.GetMinBackoff().AsDuration(), model.DefaultMinBackoff)
 	maxBackoff := max(minBackoff, cmp.Or(s.GetMaxBackoff().AsDuration(), model.DefaultMaxBackoff))
 	limit := "none"

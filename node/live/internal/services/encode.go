@@ -331,6 +331,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		SubscriptionId:     uint64(s.ID), CreateTime: wall(s.Created),
 		Labels: s.Labels.Map(), Alias: s.Alias, MinRetentionTime: span(s.Retention), DeletedTopic: s.DetachedTopic,
 		Push: fromPush(v.Push), CircuitBreaker: v.CircuitBreaker == model.On, StuckAfter: span(v.StuckAfter),
+		ExactlyOnceDelivery: v.ExactlyOnce == model.On,
 	}
 	switch s.Start.Kind {
 	case model.StartLatest:
@@ -358,7 +359,7 @@ func (d *Dispatcher) fromGetSubscription(
 		ExpireWhenUnusedIn: s.ExpireWhenUnusedIn, SubscriptionId: s.SubscriptionId, CreateTime: s.CreateTime,
 		Generation: uint64(r.Description.Generation), ExpiresIn: span(r.Description.ExpiresIn),
 		Labels: s.Labels, Alias: s.Alias, MinRetentionTime: s.MinRetentionTime, DeletedTopic: s.DeletedTopic,
-		Push: s.Push, CircuitBreaker: s.CircuitBreaker, StuckAfter: s.StuckAfter,
+		Push: s.Push, CircuitBreaker: s.CircuitBreaker, StuckAfter: s.StuckAfter, ExactlyOnceDelivery: s.ExactlyOnceDelivery,
 		Diagnosis: fromDiagnosis(diagnosis.Of(r)), Pause: fromPause(&r.Description.Health),
 		Breaker: fromBreaker(r.Description.Health.Breaker),
 	}

@@ -27,8 +27,9 @@ export const defaultStuckAfter = durationFromMs(300_000);
 export const breakerHint = "Uses no attempts while every message fails";
 export const stuckAfterHint = "A handler that runs longer is an alarm";
 
-export function modeName({ mode, keyOrdered }: Subscription | GetSubscriptionResponse): string {
-  return mode !== Mode.SHARED ? "Ordered" : keyOrdered ? "Shared, ordered by key" : "Shared";
+export function modeName({ mode, keyOrdered, exactlyOnceDelivery }: Subscription | GetSubscriptionResponse): string {
+  const name = mode !== Mode.SHARED ? "Ordered" : keyOrdered ? "Shared, ordered by key" : "Shared";
+  return exactlyOnceDelivery ? `${name}, exactly once` : name;
 }
 
 export function SubscriptionsPage() {

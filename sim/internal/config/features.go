@@ -45,6 +45,7 @@ func (o *Options) featureTable() []feature {
 		{"snapshots", load.Keepers > 0},
 		{"expiry", load.Visitors > 0},
 		{"push", load.Push > 0},
+		{"pubsub", load.PubSub > 0},
 		{"scheduling", load.Schedulers > 0},
 		{"compaction", load.Compact > 0},
 		{"redrive", load.Redrive > 0},

@@ -111,7 +111,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract), numberKnob("push", &l.Push),
 		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group), numberKnob("schedulers", &l.Schedulers),
 		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive), numberKnob("secured", &l.Secured),
-		numberKnob("lookups", &l.Lookups), numberKnob("tail", &l.Tail),
+		numberKnob("lookups", &l.Lookups), numberKnob("tail", &l.Tail), numberKnob("pubsub", &l.PubSub),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),

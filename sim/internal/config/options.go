@@ -140,6 +140,7 @@ type LoadFields[R ~int] struct {
 	Keepers       int // clients per subscription that take snapshots and seek to them
 	Rivals        int // pairs of producers that fence each other, per topic
 	Push          int // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
+	PubSub        int // subscribers of a subscription on the first topic that behave like Google's libraries
 	Tail          int // 1: a client tails the first topic, and another one with the filter if there is one
 	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
 	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset

@@ -62,6 +62,7 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	if o.Objects.Latency > 0 {
 		drawWithStore(s, o)
 	}
+	l.PubSub = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3)
 }
 
 // drawWithStore adds the conditions in which hidden topics and the object store depend on each other.

@@ -48,6 +48,7 @@ func (s *scenario) pull(c *command) {
 		Rack: c.str("rack", "")}
 	if lease := c.duration("lease", 0); lease != 0 {
 		q.Detached = &call.Detached{Lease: lease, MaxInFlightBytes: c.num("byte_limit", 0)}
+		q.Buffered.On = c.choice("buffered", "false", "true") == "true"
 	}
 	quiet := c.choice("quiet", "false", "true") == "true"
 	if quiet {
@@ -116,7 +117,7 @@ func (s *scenario) pullTogether(c *command, q call.Pull, n int, timeout time.Dur
 	s.print("%d members: %d messages, %d got none", n-left, messages, none)
 }
 
-// ack REF member= generation= [up_to=P@NEXT,…] [offsets=P@OFFSET,…] prints each
+// ack REF member= generation= [up_to=P@NEXT,…] [offsets=P@OFFSET,… [delivery=]] prints each
 // partition's cursor.
 func (s *scenario) ack(c *command) {
 	q := &call.Ack{Subscription: c.arg("topic/name"), Member: model.MemberID(c.str("member", "m1")),
@@ -126,6 +127,9 @@ func (s *scenario) ack(c *command) {
 	}
 	if list := c.str("offsets", ""); list != "" {
 		q.Offsets = places(c, list)
+	}
+	if delivery := c.num("delivery", 0); delivery != 0 {
+		q.Deliveries = slices.Repeat([]uint64{delivery}, len(q.Offsets))
 	}
 	result, err := s.askNow(s.client(c, string(q.Member)), q, c.duration("timeout", 5*time.Second))
 	if err != nil {

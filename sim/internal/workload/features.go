@@ -27,6 +27,8 @@ func (r *Runner) featuresUnderFaults() []string {
 		switch name {
 		case "push":
 			return r.push == nil || r.push.sub == nil
+		case "pubsub":
+			return r.pubsub == nil || r.pubsub.sub == nil
 		case "consumer-groups":
 			name = "kafka"
 		}

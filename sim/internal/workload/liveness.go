@@ -56,7 +56,7 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
-	stuck := r.inOrder(r.drainPush, func() string { return r.drainTails(c) },
+	stuck := r.inOrder(r.drainPush, r.drainPubSub, func() string { return r.drainTails(c) },
 		func() string { return r.checkFinalLogs(c) }, r.awaitBackgroundJobs, r.mendMinority,
 		r.awaiting(r.World.Diverging), r.checkIdle, r.checkNoAlarm)
 	if stuck != "" {
@@ -125,6 +125,7 @@ func (r *Runner) checkFinalLogs(c *Client) string {
 		return stuck
 	}
 	r.checkPushed()
+	r.checkSubscribed()
 	r.checkTails()
 	r.checkKafka()
 	r.checkScheduled()

@@ -83,6 +83,7 @@ type Runner struct {
 	Refs       []string // subscriptions
 	visitors   []*visitor
 	push       *pushLoad                 // nil without a push subscription
+	pubsub     *pubsubLoad               // nil without Pub/Sub subscribers
 	tails      []*tailClient             // readers without a subscription
 	kafka      *kafkaLoad                // nil without Kafka clients
 	group      *groupLoad                // nil without a consumer group
@@ -349,6 +350,7 @@ func (r *Runner) startLoad() {
 	every := o.Safety * time.Duration(max(actors, 1)) / time.Duration(max(l.Operations, 1))
 	r.startWork()
 	r.startPush()
+	r.startPubSub()
 	r.startKafka(every)
 	r.startGroup()
 	r.startScheduling()

@@ -1,0 +1,207 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+)
+
+// The invariants of delivery to Pub/Sub clients.
+const (
+	pubsubOneHolder    = "one holder per key at a time"
+	pubsubEndsOnLast   = "a key ends on its last message"
+	pubsubExactlyOnce  = "exactly one delivery is confirmed"
+	pubsubFlowControl  = "flow control survives a reconnect"
+	pubsubLosesNothing = "a subscriber handles every message"
+
+	probeSubscriberReconnects = "subscriber reconnects with leases"
+	probeAckRefused           = "exactly-once ack refused"
+)
+
+// pubsubLease is the ack deadline, and the length of every lease and extension.
+const pubsubLease = 2 * time.Second
+
+// pubsubLoad is a subscription on the first topic whose consumers behave like Google's libraries behind the Pub/Sub
+// listener. Their calls are not in the history; this file checks them.
+type pubsubLoad struct {
+	run         *Runner
+	rand        *random.Stream
+	sub         *model.Subscription // nil until it is created
+	subscribers []*subscriber
+	messages    map[call.PartitionOffset]*subscribedMessage
+	handled     int // messages with a success
+	finished    bool
+}
+
+// subscribedMessage is what all subscribers have seen of a message. Deliveries are numbered in the order of their
+// leases, so the checks do not depend on when responses arrive.
+type subscribedMessage struct {
+	key       uint32 // 0: it is not ordered
+	latest    uint64 // the last delivery that was received
+	succeeded uint64 // the last one whose handler succeeded
+	confirmed uint64 // the one whose ack was confirmed, with exactly-once delivery
+}
+
+func (r *Runner) startPubSub() {
+	w := r.World
+	if w.Opts.Load.PubSub == 0 {
+		return
+	}
+	p := &pubsubLoad{run: r, rand: w.Stream("pubsub"), messages: map[call.PartitionOffset]*subscribedMessage{}}
+	r.pubsub = p
+	// StuckAfter makes the creation wait for cluster version 6, which buffered leases need.
+	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "pubsub",
+		Settings: model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0,
+			ExactlyOnce: random.Pick(p.rand, 0, model.On), AckDeadline: pubsubLease, SessionTimeout: pubsubLease,
+			MinBackoff: time.Millisecond, MaxBackoff: 50 * time.Millisecond, StuckAfter: time.Hour}})
+}
+
+func (p *pubsubLoad) create(q *call.CreateSubscriptionCall) {
+	w := p.run.World
+	w.Call(random.Pick(p.rand, w.Nodes...), "pubsub", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
+		switch w.CheckError(q, err); {
+		case p.finished:
+		case err != nil:
+			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
+		default:
+			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
+			for i := range w.Opts.Load.PubSub {
+				p.startSubscriber(i + 1)
+			}
+		}
+	})
+}
+
+func (p *pubsubLoad) exactlyOnce() bool { return p.sub.Settings.ExactlyOnce == model.On }
+
+// mayBeDeleted reports whether retention, compaction or a deletion may have taken a message as acked.
+func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
+	return p.run.retains() || p.run.compaction != nil || (at.Partition == 0 && at.Offset < p.run.World.Deletable)
+}
+
+// checkReceived compares a delivery with the earlier ones that subscribers have not settled, and whose leases must last.
+func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
+	w, m := p.run.World, p.messages[d.at]
+	if m == nil {
+		m = &subscribedMessage{key: d.key}
+		p.messages[d.at] = m
+	}
+	m.latest = max(m.latest, d.delivery)
+	p.checkConfirmedIsLatest(d.at)
+	own := uint32(0)
+	for _, s := range p.subscribers {
+		for _, other := range s.held {
+			if other.delivery > d.delivery || other.leasedUntil <= w.Loop.Now || p.mayBeDeleted(other.at) {
+				continue
+			}
+			sameKey := d.key != 0 && other.key == d.key && other.at.Partition == d.at.Partition
+			if other.at == d.at || (sameKey && s != by) {
+				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.at.Partition, d.at.Offset,
+					s.name, other.at.Partition, other.at.Offset)
+			}
+			if s == by {
+				own++
+			}
+		}
+	}
+	if by.kind == namedStream && own >= limit {
+		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, limit)
+	}
+}
+
+func (p *pubsubLoad) noteSuccess(d *received) {
+	m := p.messages[d.at]
+	if m.succeeded == 0 {
+		p.handled++
+	}
+	m.succeeded = max(m.succeeded, d.delivery)
+}
+
+func (p *pubsubLoad) noteConfirmed(d *received) {
+	m := p.messages[d.at]
+	if m.confirmed != 0 && !p.mayBeDeleted(d.at) {
+		p.run.World.Violate(pubsubExactlyOnce, "the acks of deliveries %d and %d of %d@%d were both confirmed",
+			m.confirmed, d.delivery, d.at.Partition, d.at.Offset)
+	}
+	m.confirmed = d.delivery
+	p.checkConfirmedIsLatest(d.at)
+}
+
+func (p *pubsubLoad) checkConfirmedIsLatest(at call.PartitionOffset) {
+	if m := p.messages[at]; m.confirmed != 0 && m.latest > m.confirmed {
+		p.run.World.Violate(pubsubExactlyOnce, "%d@%d has delivery %d after the confirmed ack of delivery %d",
+			at.Partition, at.Offset, m.latest, m.confirmed)
+	}
+}
+
+// drainPubSub waits until the subscription has no backlog and every ack has its result, and stops the subscribers.
+func (r *Runner) drainPubSub() string {
+	p := r.pubsub
+	if p == nil {
+		return ""
+	}
+	defer func() { p.finished = true }()
+	if p.sub == nil {
+		return ""
+	}
+	for {
+		handled := p.handled
+		if why := p.awaitDrained(); why == "" || p.handled == handled {
+			return why
+		}
+	}
+}
+
+func (p *pubsubLoad) awaitDrained() string {
+	w, lag, asking := p.run.World, "not asked", false
+	return p.run.Eventually(w.Opts.Liveness, func() string {
+		if lag != "" && !asking {
+			asking = true
+			w.Call(random.Pick(p.rand, w.Nodes...), "pubsub", &call.GetSubscription{Subscription: p.sub.Ref()},
+				3*time.Second, func(result call.ClientResult, err *model.Error) { lag, asking = lagOf(result, err), false })
+		}
+		if lag != "" {
+			return fmt.Sprintf("undrained: subscription %s does not drain: %s", p.sub.Ref(), lag)
+		}
+		for _, s := range p.subscribers {
+			if open := len(s.held) + s.settling; open > 0 {
+				return fmt.Sprintf("undrained: %s has %d unsettled messages", s.name, open)
+			}
+		}
+		return ""
+	})
+}
+
+// checkSubscribed judges the messages of the final logs.
+func (r *Runner) checkSubscribed() {
+	p := r.pubsub
+	if p == nil || p.sub == nil {
+		return
+	}
+	for _, log := range r.Final.Logs {
+		if log.Topic != p.sub.TopicName {
+			continue
+		}
+		previous := map[uint32]*subscribedMessage{}
+		for _, stored := range log.Messages {
+			at := call.PartitionOffset{Partition: log.Partition, Offset: stored.Offset}
+			m := p.messages[at]
+			switch {
+			case stored.Only != "" || p.mayBeDeleted(at):
+				continue
+			case m == nil || m.succeeded == 0:
+				r.World.Violate(pubsubLosesNothing, "%d@%d was never handled", at.Partition, at.Offset)
+				continue
+			case p.exactlyOnce() && m.confirmed == 0:
+				r.World.Violate(pubsubExactlyOnce, "%d@%d is acked, but no ack was confirmed", at.Partition, at.Offset)
+			case m.key != 0 && previous[m.key] != nil && previous[m.key].succeeded > m.succeeded:
+				r.World.Violate(pubsubEndsOnLast, "%d@%d was not handled again after the previous message of its key",
+					at.Partition, at.Offset)
+			}
+			previous[m.key] = m
+		}
+	}
+}

@@ -1,0 +1,288 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
+)
+
+type subscriberKind int
+
+const (
+	namedStream     subscriberKind = iota // with a client_id
+	anonymousStream                       // each stream is another member
+	unaryPulls
+)
+
+// subscriber is a client library together with the listener's stream. It buffers what it receives, extends those
+// leases, handles each key's messages in order even after a nack, and sends its acks in batches, some of them late.
+type subscriber struct {
+	load  *pubsubLoad
+	world *world.World
+	rand  *random.Stream
+	name  string
+	kind  subscriberKind
+	limit uint32
+	node  *world.Node
+
+	stream, sequence uint64
+	held             []*received // in order of arrival, until their handlers return
+	acks, nacks      []*received // for the next batch
+	settling         int         // acks and nacks without a result
+	frozenUntil      time.Duration
+}
+
+// received is one delivery of a message.
+type received struct {
+	at          call.PartitionOffset
+	key         uint32
+	generation  model.Generation
+	delivery    uint64
+	leasedUntil time.Duration // at least
+	running     bool
+}
+
+func (p *pubsubLoad) startSubscriber(number int) {
+	name := fmt.Sprint("subscriber", number)
+	s := &subscriber{load: p, world: p.run.World, rand: p.run.World.Stream(name), name: name}
+	s.kind = random.Pick(s.rand, namedStream, namedStream, anonymousStream, unaryPulls)
+	s.limit = random.Pick[uint32](s.rand, 4, 16, 64)
+	p.subscribers = append(p.subscribers, s)
+	s.connect()
+	s.every(100*time.Millisecond, s.flush)
+	s.every(pubsubLease/4, s.extend)
+}
+
+// every runs f at an interval, except while the process is frozen.
+func (s *subscriber) every(interval time.Duration, f func()) {
+	s.world.Loop.After(interval, func() {
+		if s.load.finished {
+			return
+		}
+		if s.world.Loop.Now >= s.frozenUntil {
+			f()
+		}
+		s.every(interval, f)
+	})
+}
+
+// sometimes is true once in n times, until the cluster is healed.
+func (s *subscriber) sometimes(n int) bool { return !s.load.run.healed && s.rand.IntN(n) == 0 }
+
+// connect opens a stream at any node. The response that the previous one awaits is lost.
+func (s *subscriber) connect() {
+	if s.kind == namedStream && len(s.held) > 0 {
+		s.world.Probe(probeSubscriberReconnects)
+	}
+	s.node = random.Pick(s.rand, s.world.Nodes...)
+	s.stream = uint64(s.world.Loop.Now) + 1
+	s.sequence = s.stream
+	s.pull(s.world.Loop.Now)
+}
+
+func (s *subscriber) request() *call.Pull {
+	limit := s.limit
+	if s.load.run.healed {
+		limit = 1000 // a long backlog would otherwise take long to drain
+	}
+	q := &call.Pull{Subscription: s.load.sub.Ref(), Member: model.MemberID(s.name), PullSequence: s.sequence,
+		MaxMessages: limit, MaxInFlight: limit, Wait: 500 * time.Millisecond,
+		Detached: &call.Detached{Lease: pubsubLease}, Buffered: call.Buffered{On: true}}
+	switch s.kind {
+	case namedStream:
+		q.Buffered.Stream = s.stream
+	case anonymousStream:
+		q.Member = model.MemberID(fmt.Sprintf("%s-%d", s.name, s.stream))
+	case unaryPulls:
+		q.PullSequence = 0
+	}
+	return q
+}
+
+// pull makes one try of the pull that began at a given time.
+func (s *subscriber) pull(began time.Duration) {
+	if s.load.finished {
+		return
+	}
+	q := s.request()
+	if s.kind == unaryPulls && len(s.held) >= int(q.MaxInFlight) {
+		s.world.Loop.After(50*time.Millisecond, func() { s.pull(s.world.Loop.Now) })
+		return
+	}
+	s.world.Call(s.node, s.name, q, q.Wait+time.Second, func(result call.ClientResult, err *model.Error) {
+		s.world.CheckError(q, err)
+		switch {
+		case s.load.finished:
+		case s.sometimes(20), err != nil && s.rand.IntN(2) == 0:
+			// A long backoff outlasts the session timeout.
+			backoff := random.Pick(s.rand, 10*time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, 2*pubsubLease)
+			s.world.Loop.After(backoff, s.connect)
+		case err != nil:
+			s.world.Loop.After(50*time.Millisecond, func() { s.pull(began) })
+		default:
+			s.receive(q, result.(*call.PullResult), began)
+			s.sequence++
+			s.world.Loop.After(time.Millisecond, func() { s.pull(s.world.Loop.Now) })
+		}
+	})
+}
+
+// leaseFrom returns until when a lease must last that began at a time or later. Clocks differ by less than a tenth.
+func leaseFrom(start time.Duration) time.Duration { return start + pubsubLease*9/10 }
+
+func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.Duration) {
+	keyless := uint32(batch.KeyHash(nil) >> 32)
+	for _, r := range result.Ranges {
+		for _, view := range r.Batches {
+			for i, end := view.Span(r.From, r.To); i < end; i++ {
+				d := &received{at: call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)},
+					generation: result.Generation, delivery: result.Delivery, leasedUntil: leaseFrom(began)}
+				if key, _ := view.Entry(i); s.load.sub.Settings.KeyOrdered && key != keyless {
+					d.key = key
+				}
+				s.load.checkReceived(s, d, q.MaxInFlight)
+				s.held = append(s.held, d)
+			}
+		}
+	}
+	s.startHandlers()
+}
+
+// startHandlers runs the first buffered message of each key.
+func (s *subscriber) startHandlers() {
+	busy := map[uint32]bool{}
+	for _, d := range s.held {
+		if !d.running && !busy[d.key] {
+			d.running = true
+			s.world.Loop.After(s.handlerTime(), func() { s.handled(d) })
+		}
+		busy[d.key] = d.key != 0
+	}
+}
+
+func (s *subscriber) handlerTime() time.Duration {
+	switch {
+	case s.load.run.healed:
+		return time.Millisecond
+	case s.sometimes(50):
+		return 2 * pubsubLease
+	}
+	return s.rand.Between(0, 200*time.Millisecond)
+}
+
+func (s *subscriber) handled(d *received) {
+	s.held = slices.DeleteFunc(s.held, func(other *received) bool { return other == d })
+	s.settling++
+	if s.sometimes(6) {
+		s.nacks = append(s.nacks, d)
+	} else {
+		s.load.noteSuccess(d)
+		s.acks = append(s.acks, d)
+	}
+	s.startHandlers()
+}
+
+func (s *subscriber) flush() {
+	acks, nacks, delay := s.acks, s.nacks, time.Duration(0)
+	s.acks, s.nacks = nil, nil
+	if s.sometimes(5) { // the request is delayed, or repeated after a backoff
+		delay = s.rand.Between(0, 2*pubsubLease)
+	}
+	if len(acks) > 0 {
+		s.world.Loop.After(delay, func() { s.ack(acks) })
+	}
+	if len(nacks) > 0 {
+		s.changeLeases(nacks, 0, func(bool) { s.settling -= len(nacks) })
+	}
+	if s.sometimes(200) {
+		s.frozenUntil = s.world.Loop.Now + 2*pubsubLease
+	}
+}
+
+// naming returns the part of a request that names deliveries. Nobody seeks, so they have one generation.
+func (s *subscriber) naming(deliveries []*received) call.ExtendLease {
+	q := call.ExtendLease{Subscription: s.load.sub.Ref(), Member: "pubsub", Generation: deliveries[0].generation}
+	for _, d := range deliveries {
+		q.Offsets, q.Deliveries = append(q.Offsets, d.at), append(q.Deliveries, d.delivery)
+	}
+	return q
+}
+
+// call sends a unary request, which any node may get.
+func (s *subscriber) call(q call.Client, done world.Answer) {
+	s.world.Call(random.Pick(s.rand, s.world.Nodes...), s.name, q, time.Second,
+		func(result call.ClientResult, err *model.Error) {
+			s.world.CheckError(q, err)
+			done(result, err)
+		})
+}
+
+// ack repeats a request until each message has a final result, if the subscription confirms acks.
+func (s *subscriber) ack(deliveries []*received) {
+	named := s.naming(deliveries)
+	q := &call.Ack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
+		Offsets: named.Offsets, Deliveries: named.Deliveries}
+	s.call(q, func(result call.ClientResult, err *model.Error) {
+		var again []*received
+		for _, d := range deliveries {
+			switch why := refusalOf(result, d); {
+			case !s.load.exactlyOnce():
+			case err != nil, why == call.RefusedUnordered, why == call.RefusedThrottled:
+				again = append(again, d)
+			case why == call.RefusedEnded:
+				s.world.Probe(probeAckRefused)
+			default:
+				s.load.noteConfirmed(d)
+			}
+		}
+		s.settling -= len(deliveries) - len(again)
+		if len(again) > 0 && !s.load.finished {
+			s.world.Loop.After(300*time.Millisecond, func() { s.ack(again) })
+		}
+	})
+}
+
+func refusalOf(result call.ClientResult, d *received) call.Refusal {
+	if acked, ok := result.(*call.AckCallResult); ok && acked != nil {
+		for _, r := range acked.Refused {
+			if r.PartitionOffset == d.at && r.Delivery == d.delivery {
+				return r.Why
+			}
+		}
+	}
+	return 0
+}
+
+func (s *subscriber) extend() {
+	held, sent := slices.Clone(s.held), s.world.Loop.Now
+	if len(held) == 0 {
+		return
+	}
+	s.changeLeases(held, pubsubLease, func(ok bool) {
+		for _, d := range held {
+			if ok && s.world.Loop.Now < d.leasedUntil { // so it cannot have expired before
+				d.leasedUntil = max(d.leasedUntil, leaseFrom(sent))
+			}
+		}
+	})
+}
+
+// changeLeases extends leases, or nacks them if by is 0, with the listener's calls.
+func (s *subscriber) changeLeases(deliveries []*received, by time.Duration, done func(ok bool)) {
+	named := s.naming(deliveries)
+	named.Extension = by
+	var q call.Client = &named
+	if s.load.exactlyOnce() {
+		q = (*call.ChangeLeases)(&named)
+	} else if by == 0 {
+		q = &call.Nack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
+			Offsets: named.Offsets, Deliveries: named.Deliveries}
+	}
+	s.call(q, func(_ call.ClientResult, err *model.Error) { done(err == nil) })
+}

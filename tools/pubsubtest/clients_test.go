@@ -46,11 +46,11 @@ func checkScenario(t *testing.T, lines string) {
 	}
 }
 
-func TestIntegrationPython(t *testing.T) { testLanguage(t, "python", "scenario.py") }
-func TestIntegrationNode(t *testing.T)   { testLanguage(t, "node", "scenario.js") }
-func TestIntegrationJava(t *testing.T)   { testLanguage(t, "java", "Scenario.java") }
+func TestIntegrationPython(t *testing.T) { testLanguage(t, "python", "scenario.py", "exactly_once.py") }
+func TestIntegrationNode(t *testing.T)   { testLanguage(t, "node", "scenario.js", "exactly-once.js") }
+func TestIntegrationJava(t *testing.T)   { testLanguage(t, "java", "Scenario.java", "ExactlyOnce.java") }
 
-func testLanguage(t *testing.T, language, scenario string) {
+func testLanguage(t *testing.T, language, scenario, exactlyOnce string) {
 	t.Parallel()
 	const script = "testdata/run.sh"
 	output(t, nil, "sh", script, language, "install")
@@ -59,6 +59,11 @@ func testLanguage(t *testing.T, language, scenario string) {
 		n := startDev(t)
 		checkScenario(t, output(t, clientEnvironment(t, n), "sh", script, language, "run", scenario))
 		awaitAcknowledged(t, nativeClient(t, n))
+	})
+	t.Run("exactly-once", func(t *testing.T) {
+		testExactlyOnce(t, func(n *node) string {
+			return output(t, clientEnvironment(t, n), "sh", script, language, "run", exactlyOnce)
+		})
 	})
 	t.Run("docs", func(t *testing.T) { testExample(t, filepath.Ext(scenario)[1:], "sh", script, language, "run") })
 }
@@ -69,6 +74,9 @@ func TestIntegrationGo(t *testing.T) {
 		n := startDev(t)
 		checkScenario(t, goScenario(t, googleClient(t, n), false))
 		awaitAcknowledged(t, nativeClient(t, n))
+	})
+	t.Run("exactly-once", func(t *testing.T) {
+		testExactlyOnce(t, func(n *node) string { return goExactlyOnce(t, googleClient(t, n)) })
 	})
 	t.Run("docs", func(t *testing.T) { testExample(t, "go", "go", "run") })
 }

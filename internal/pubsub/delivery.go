@@ -59,7 +59,7 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Client: clientinfo.Of(ctx), Unpacked: true,
 		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages),
 		MaxBytes:    s.backend.ReadLimitFor(ctx, maxPullBytes),
-		Buffered:    call.Buffered{On: sub.buffered},
+		Buffered:    call.Buffered{On: true},
 		Detached:    &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}
 	if !req.GetReturnImmediately() { //nolint:staticcheck // Deprecated, but clients still send it.
 		pull.Wait = s.backend.BoundWait(ctx, pullWait)

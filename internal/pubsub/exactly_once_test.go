@@ -130,7 +130,8 @@ func testLargeFailure(q queue) {
 		ctx := metadata.AppendToOutgoingContext(q.Context(), "x-goog-api-client", test.library)
 		_, err := q.client.Acknowledge(ctx, &pubsubpb.AcknowledgeRequest{Subscription: q.sub.GetName(), AckIds: test.ids})
 		listed, size := errorInfoOf(q, err).GetMetadata(), proto.Size(status.Convert(err).Proto())
-		if status.Code(err) != test.code || (len(listed) == len(test.ids)) != test.listsAll || (size > 5500) != test.listsAll {
+		listsAll, isLarge := len(listed) == len(test.ids), size > 5500
+		if status.Code(err) != test.code || listsAll != test.listsAll || isLarge != test.listsAll {
 			q.Errorf("%s: %v lists %d of %d IDs in %d bytes", test.library, err, len(listed), len(test.ids), size)
 		}
 		for i, id := range test.ids {
@@ -145,8 +146,8 @@ func testLargeFailure(q queue) {
 func testExactlyOnceSetting(q queue) {
 	update := func(change *pubsubpb.Subscription, field string) (*pubsubpb.Subscription, error) {
 		change.Name = q.sub.GetName()
-		return q.client.UpdateSubscription(q.Context(),
-			&pubsubpb.UpdateSubscriptionRequest{Subscription: change, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{field}}})
+		return q.client.UpdateSubscription(q.Context(), &pubsubpb.UpdateSubscriptionRequest{Subscription: change,
+			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{field}}})
 	}
 	push := &pubsubpb.PushConfig{PushEndpoint: "http://127.0.0.1:1/never"}
 	_, err := update(&pubsubpb.Subscription{PushConfig: push}, "push_config")

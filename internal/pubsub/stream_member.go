@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -48,11 +47,4 @@ func (m *streamMember) next() {
 func (m *streamMember) isDisplaced(err error) bool {
 	failure, ok := errors.AsType[*model.Error](err)
 	return ok && m.client != "" && failure.Field == "pull_sequence"
-}
-
-func (m *streamMember) buffered(sub *subscription) call.Buffered {
-	if !sub.buffered {
-		return call.Buffered{}
-	}
-	return call.Buffered{On: true, Stream: m.stream}
 }

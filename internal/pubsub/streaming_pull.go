@@ -125,7 +125,7 @@ func (p *pullStream) deliver(ctx context.Context) error {
 	}
 	p.subscription.Store(sub)
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member.name, PullSequence: p.member.sequence, Unpacked: true,
-		Client: p.client, Buffered: p.member.buffered(sub),
+		Client: p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream},
 		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxPullBytes),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),

@@ -82,7 +82,7 @@ func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
 	return p.run.retains() || p.run.compaction != nil || (at.Partition == 0 && at.Offset < p.run.World.Deletable)
 }
 
-// checkReceived compares a delivery with the earlier ones that subscribers have not settled, and whose leases must last.
+// checkReceived compares a delivery with the earlier ones that are not settled, and whose leases must last.
 func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
 	w, m := p.run.World, p.messages[d.at]
 	if m == nil {
@@ -94,7 +94,7 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
 	own := uint32(0)
 	for _, s := range p.subscribers {
 		for _, other := range s.held {
-			if other.delivery > d.delivery || other.leasedUntil <= w.Loop.Now || p.mayBeDeleted(other.at) {
+			if other.delivery > d.delivery || other.leasedUntil <= w.Loop.Now {
 				continue
 			}
 			sameKey := d.key != 0 && other.key == d.key && other.at.Partition == d.at.Partition
@@ -102,7 +102,7 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
 				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.at.Partition, d.at.Offset,
 					s.name, other.at.Partition, other.at.Offset)
 			}
-			if s == by {
+			if s == by && (p.sub.Settings.KeyOrdered || !p.mayBeDeleted(other.at)) { // only key order keeps such a lease
 				own++
 			}
 		}

@@ -83,6 +83,10 @@ var notDrawn = map[string]string{
 	"UpdateSubscription.Settings.CircuitBreaker":     "Generator.Control",
 	"UpdateSubscription.Settings.StuckAfter":         "only the diagnosis reads it",
 	"UpdateSubscription.KeepPushSettings":            "the tests of the catalog",
+	"Pull.Buffered":                                  "the Pub/Sub workload",
+	"ChangeLeases":                                   "the Pub/Sub workload",
+	"CreateSubscriptionCall.Settings.ExactlyOnce":    "the Pub/Sub workload",
+	"UpdateSubscription.Settings.ExactlyOnce":        "the tests of the Pub/Sub listener",
 
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",

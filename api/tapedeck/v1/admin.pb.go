@@ -736,8 +736,8 @@ type PartitionInfo struct {
 	// Absent if the cluster does not use an object store, or if error is set.
 	Tiering *PartitionTiering `protobuf:"bytes,10,opt,name=tiering,proto3" json:"tiering,omitempty"`
 	// The first retained offset appended at or after the request's time, or the high watermark if
-	// there is none. Absent without a time, if the lookup failed, and from release 40f2275.
-	// For the request's event_time, see SeekRequest; releases up to 97a0b851 do not report that.
+	// there is none. Absent without a time, if the lookup failed, and from release 0.1.0.
+	// For the request's event_time, see SeekRequest; releases up to 0.3.0 do not report that.
 	OffsetAtTime *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
 	// Absent if the topic is not compacted, or if error is set.
 	Compaction *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
@@ -2036,7 +2036,7 @@ type CreateSubscriptionRequest_Time struct {
 }
 
 type CreateSubscriptionRequest_EventTime struct {
-	// As in SeekRequest. It needs cluster version 4, and releases up to 97a0b851 ignore it.
+	// As in SeekRequest. It needs cluster version 4, and releases up to 0.3.0 ignore it.
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=event_time,json=eventTime,proto3,oneof"`
 }
 
@@ -3914,7 +3914,7 @@ func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
 
 type GetClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Relay the request to this node and return its view. Release 40f2275 ignores the
+	// Relay the request to this node and return its view. Release 0.1.0 ignores the
 	// field, so compare it with self in the response.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Return only self, cluster_id and each node's id and disk. This needs no quorum.

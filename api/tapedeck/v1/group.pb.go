@@ -426,7 +426,7 @@ type ConsumerGroup struct {
 	MemberCount uint32 `protobuf:"varint,6,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
 	// The sum of the partitions' lags. Unset if no offset is committed, or if a partition is unavailable.
 	Lag *uint64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
-	// The topics of GetGroupResponse.partitions, by name. Releases up to 97a0b851 do not report them.
+	// The topics of GetGroupResponse.partitions, by name. Releases up to 0.3.0 do not report them.
 	Topics []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
 	// What the group's commits reveal. Unset from releases before 0.6.0.
 	Diagnosis     *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`

@@ -2260,7 +2260,10 @@ type MemberReport struct {
 	// The partitions in which a handler still runs for a message from before the fence.
 	StalePartitions []uint32 `protobuf:"varint,2,rep,packed,name=stale_partitions,json=stalePartitions,proto3" json:"stale_partitions,omitempty"`
 	// The handovers for which no handler runs and all acks have been answered.
-	Released      []uint64 `protobuf:"varint,3,rep,packed,name=released,proto3" json:"released,omitempty"`
+	Released []uint64 `protobuf:"varint,3,rep,packed,name=released,proto3" json:"released,omitempty"`
+	// Set in every report of a member that starts no more messages and waits for its running
+	// handlers before it leaves. It has no effect before cluster version 6.
+	Drain         *MemberDrain `protobuf:"bytes,4,opt,name=drain,proto3" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2316,6 +2319,79 @@ func (x *MemberReport) GetReleased() []uint64 {
 	return nil
 }
 
+func (x *MemberReport) GetDrain() *MemberDrain {
+	if x != nil {
+		return x.Drain
+	}
+	return nil
+}
+
+// MemberDrain passes a stopping member's other work on. The member gets no more messages.
+type MemberDrain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in the member's pulls. The drain of a process that a newer one has replaced has no effect.
+	Started *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started,proto3" json:"started,omitempty"`
+	// In ordered mode, the partitions with a running handler or an unanswered ack or nack. The
+	// others move to other members at once, unless this member is static.
+	BusyPartitions []uint32 `protobuf:"varint,2,rep,packed,name=busy_partitions,json=busyPartitions,proto3" json:"busy_partitions,omitempty"`
+	// In shared mode, the messages to redeliver at once, without counting an attempt. Keep
+	// extending their leases until an assignment lists them as expired.
+	Unstarted     []*DeliveredOffsets `protobuf:"bytes,3,rep,name=unstarted,proto3" json:"unstarted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberDrain) Reset() {
+	*x = MemberDrain{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberDrain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberDrain) ProtoMessage() {}
+
+func (x *MemberDrain) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberDrain.ProtoReflect.Descriptor instead.
+func (*MemberDrain) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *MemberDrain) GetStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *MemberDrain) GetBusyPartitions() []uint32 {
+	if x != nil {
+		return x.BusyPartitions
+	}
+	return nil
+}
+
+func (x *MemberDrain) GetUnstarted() []*DeliveredOffsets {
+	if x != nil {
+		return x.Unstarted
+	}
+	return nil
+}
+
 type ExtendLeaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Set if the request had a report, from cluster version 5 on.
@@ -2326,7 +2402,7 @@ type ExtendLeaseResponse struct {
 
 func (x *ExtendLeaseResponse) Reset() {
 	*x = ExtendLeaseResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2414,7 @@ func (x *ExtendLeaseResponse) String() string {
 func (*ExtendLeaseResponse) ProtoMessage() {}
 
 func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2427,7 @@ func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExtendLeaseResponse) GetAssignment() *Assignment {
@@ -2382,7 +2458,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2470,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2483,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Assignment) GetGeneration() uint64 {
@@ -2462,7 +2538,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2550,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2563,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AssignedPartition) GetPartition() uint32 {
@@ -2538,7 +2614,7 @@ type SeekRequest struct {
 
 func (x *SeekRequest) Reset() {
 	*x = SeekRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2626,7 @@ func (x *SeekRequest) String() string {
 func (*SeekRequest) ProtoMessage() {}
 
 func (x *SeekRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2639,7 @@ func (x *SeekRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekRequest.ProtoReflect.Descriptor instead.
 func (*SeekRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SeekRequest) GetSubscription() string {
@@ -2695,7 +2771,7 @@ type SeekOffsets struct {
 
 func (x *SeekOffsets) Reset() {
 	*x = SeekOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2783,7 @@ func (x *SeekOffsets) String() string {
 func (*SeekOffsets) ProtoMessage() {}
 
 func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2796,7 @@ func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffsets.ProtoReflect.Descriptor instead.
 func (*SeekOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SeekOffsets) GetOffsets() []*SeekOffset {
@@ -2741,7 +2817,7 @@ type SeekOffset struct {
 
 func (x *SeekOffset) Reset() {
 	*x = SeekOffset{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +2829,7 @@ func (x *SeekOffset) String() string {
 func (*SeekOffset) ProtoMessage() {}
 
 func (x *SeekOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +2842,7 @@ func (x *SeekOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffset.ProtoReflect.Descriptor instead.
 func (*SeekOffset) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SeekOffset) GetPartition() uint32 {
@@ -2793,7 +2869,7 @@ type SeekResponse struct {
 
 func (x *SeekResponse) Reset() {
 	*x = SeekResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +2881,7 @@ func (x *SeekResponse) String() string {
 func (*SeekResponse) ProtoMessage() {}
 
 func (x *SeekResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +2894,7 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SeekResponse) GetGeneration() uint64 {
@@ -2845,7 +2921,7 @@ type LeaveSubscriptionRequest struct {
 
 func (x *LeaveSubscriptionRequest) Reset() {
 	*x = LeaveSubscriptionRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2933,7 @@ func (x *LeaveSubscriptionRequest) String() string {
 func (*LeaveSubscriptionRequest) ProtoMessage() {}
 
 func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +2946,7 @@ func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LeaveSubscriptionRequest) GetSubscription() string {
@@ -2895,7 +2971,7 @@ type LeaveSubscriptionResponse struct {
 
 func (x *LeaveSubscriptionResponse) Reset() {
 	*x = LeaveSubscriptionResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +2983,7 @@ func (x *LeaveSubscriptionResponse) String() string {
 func (*LeaveSubscriptionResponse) ProtoMessage() {}
 
 func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +2996,7 @@ func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
 }
 
 type OpenProducerRequest struct {
@@ -2938,7 +3014,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +3026,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +3039,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OpenProducerRequest) GetName() string {
@@ -3004,7 +3080,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3016,7 +3092,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3105,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OpenProducerResponse) GetId() uint64 {
@@ -3277,13 +3353,18 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\aoffsets\x18\x04 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\aoffsets\x127\n" +
 	"\textension\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\textension\x121\n" +
-	"\x06report\x18\x06 \x01(\v2\x19.tapedeck.v1.MemberReportR\x06report\"u\n" +
+	"\x06report\x18\x06 \x01(\v2\x19.tapedeck.v1.MemberReportR\x06report\"\xa5\x01\n" +
 	"\fMemberReport\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12)\n" +
 	"\x10stale_partitions\x18\x02 \x03(\rR\x0fstalePartitions\x12\x1a\n" +
-	"\breleased\x18\x03 \x03(\x04R\breleased\"N\n" +
+	"\breleased\x18\x03 \x03(\x04R\breleased\x12.\n" +
+	"\x05drain\x18\x04 \x01(\v2\x18.tapedeck.v1.MemberDrainR\x05drain\"\xa9\x01\n" +
+	"\vMemberDrain\x124\n" +
+	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12'\n" +
+	"\x0fbusy_partitions\x18\x02 \x03(\rR\x0ebusyPartitions\x12;\n" +
+	"\tunstarted\x18\x03 \x03(\v2\x1d.tapedeck.v1.DeliveredOffsetsR\tunstarted\"N\n" +
 	"\x13ExtendLeaseResponse\x127\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\v2\x17.tapedeck.v1.AssignmentR\n" +
@@ -3368,7 +3449,7 @@ func file_tapedeck_v1_pubsub_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_pubsub_proto_rawDescData
 }
 
-var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*Message)(nil),                   // 0: tapedeck.v1.Message
 	(*Producer)(nil),                  // 1: tapedeck.v1.Producer
@@ -3398,100 +3479,104 @@ var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*NackResponse)(nil),              // 25: tapedeck.v1.NackResponse
 	(*ExtendLeaseRequest)(nil),        // 26: tapedeck.v1.ExtendLeaseRequest
 	(*MemberReport)(nil),              // 27: tapedeck.v1.MemberReport
-	(*ExtendLeaseResponse)(nil),       // 28: tapedeck.v1.ExtendLeaseResponse
-	(*Assignment)(nil),                // 29: tapedeck.v1.Assignment
-	(*AssignedPartition)(nil),         // 30: tapedeck.v1.AssignedPartition
-	(*SeekRequest)(nil),               // 31: tapedeck.v1.SeekRequest
-	(*SeekOffsets)(nil),               // 32: tapedeck.v1.SeekOffsets
-	(*SeekOffset)(nil),                // 33: tapedeck.v1.SeekOffset
-	(*SeekResponse)(nil),              // 34: tapedeck.v1.SeekResponse
-	(*LeaveSubscriptionRequest)(nil),  // 35: tapedeck.v1.LeaveSubscriptionRequest
-	(*LeaveSubscriptionResponse)(nil), // 36: tapedeck.v1.LeaveSubscriptionResponse
-	(*OpenProducerRequest)(nil),       // 37: tapedeck.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),      // 38: tapedeck.v1.OpenProducerResponse
-	nil,                               // 39: tapedeck.v1.Message.AttributesEntry
-	nil,                               // 40: tapedeck.v1.FetchedMessage.AttributesEntry
-	nil,                               // 41: tapedeck.v1.PulledMessage.AttributesEntry
-	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
-	(*status.Status)(nil),             // 43: google.rpc.Status
-	(*durationpb.Duration)(nil),       // 44: google.protobuf.Duration
-	(*emptypb.Empty)(nil),             // 45: google.protobuf.Empty
-	(*SeekCursor)(nil),                // 46: tapedeck.v1.SeekCursor
+	(*MemberDrain)(nil),               // 28: tapedeck.v1.MemberDrain
+	(*ExtendLeaseResponse)(nil),       // 29: tapedeck.v1.ExtendLeaseResponse
+	(*Assignment)(nil),                // 30: tapedeck.v1.Assignment
+	(*AssignedPartition)(nil),         // 31: tapedeck.v1.AssignedPartition
+	(*SeekRequest)(nil),               // 32: tapedeck.v1.SeekRequest
+	(*SeekOffsets)(nil),               // 33: tapedeck.v1.SeekOffsets
+	(*SeekOffset)(nil),                // 34: tapedeck.v1.SeekOffset
+	(*SeekResponse)(nil),              // 35: tapedeck.v1.SeekResponse
+	(*LeaveSubscriptionRequest)(nil),  // 36: tapedeck.v1.LeaveSubscriptionRequest
+	(*LeaveSubscriptionResponse)(nil), // 37: tapedeck.v1.LeaveSubscriptionResponse
+	(*OpenProducerRequest)(nil),       // 38: tapedeck.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),      // 39: tapedeck.v1.OpenProducerResponse
+	nil,                               // 40: tapedeck.v1.Message.AttributesEntry
+	nil,                               // 41: tapedeck.v1.FetchedMessage.AttributesEntry
+	nil,                               // 42: tapedeck.v1.PulledMessage.AttributesEntry
+	(*timestamppb.Timestamp)(nil),     // 43: google.protobuf.Timestamp
+	(*status.Status)(nil),             // 44: google.rpc.Status
+	(*durationpb.Duration)(nil),       // 45: google.protobuf.Duration
+	(*emptypb.Empty)(nil),             // 46: google.protobuf.Empty
+	(*SeekCursor)(nil),                // 47: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
-	39, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
-	42, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
+	40, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
+	43, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: tapedeck.v1.PublishRequest.messages:type_name -> tapedeck.v1.Message
 	1,  // 3: tapedeck.v1.PublishRequest.producer:type_name -> tapedeck.v1.Producer
 	4,  // 4: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
-	43, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
-	42, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
-	44, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
+	44, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
+	43, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
+	45, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
 	9,  // 8: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
 	10, // 9: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	40, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
-	42, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
-	42, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
-	44, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	42, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
+	41, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
+	43, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
+	43, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
+	45, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	43, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
 	12, // 15: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
 	15, // 16: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
 	16, // 17: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
 	10, // 18: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
 	14, // 19: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
-	41, // 20: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
-	42, // 21: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
-	42, // 22: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
-	42, // 23: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
+	42, // 20: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
+	43, // 21: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
+	43, // 22: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
+	43, // 23: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
 	19, // 24: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
 	20, // 25: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
 	22, // 26: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
-	43, // 27: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
+	44, // 27: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
 	23, // 28: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	44, // 29: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	45, // 29: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
 	23, // 30: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	44, // 31: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
+	45, // 31: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
 	27, // 32: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
-	29, // 33: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
-	30, // 34: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
-	23, // 35: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
-	44, // 36: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
-	23, // 37: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
-	44, // 38: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
-	45, // 39: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	45, // 40: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	42, // 41: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	32, // 42: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	42, // 43: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	33, // 44: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	46, // 45: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 46: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 47: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 48: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 49: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	17, // 50: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	18, // 51: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	24, // 52: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	26, // 53: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	31, // 54: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	35, // 55: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	37, // 56: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 57: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 58: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 59: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	13, // 60: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	13, // 61: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	21, // 62: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	25, // 63: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	28, // 64: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	34, // 65: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	36, // 66: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	38, // 67: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	57, // [57:68] is the sub-list for method output_type
-	46, // [46:57] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	28, // 33: tapedeck.v1.MemberReport.drain:type_name -> tapedeck.v1.MemberDrain
+	43, // 34: tapedeck.v1.MemberDrain.started:type_name -> google.protobuf.Timestamp
+	23, // 35: tapedeck.v1.MemberDrain.unstarted:type_name -> tapedeck.v1.DeliveredOffsets
+	30, // 36: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
+	31, // 37: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
+	23, // 38: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
+	45, // 39: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
+	23, // 40: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
+	45, // 41: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	46, // 42: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	46, // 43: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	43, // 44: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	33, // 45: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	43, // 46: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	34, // 47: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	47, // 48: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 49: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 50: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 51: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 52: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	17, // 53: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	18, // 54: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	24, // 55: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	26, // 56: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	32, // 57: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	36, // 58: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	38, // 59: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 60: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 61: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 62: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	13, // 63: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	13, // 64: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	21, // 65: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	25, // 66: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	29, // 67: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	35, // 68: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	37, // 69: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	39, // 70: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	60, // [60:71] is the sub-list for method output_type
+	49, // [49:60] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }
@@ -3505,7 +3590,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 	file_tapedeck_v1_pubsub_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[13].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[15].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[31].OneofWrappers = []any{
+	file_tapedeck_v1_pubsub_proto_msgTypes[32].OneofWrappers = []any{
 		(*SeekRequest_Earliest)(nil),
 		(*SeekRequest_Latest)(nil),
 		(*SeekRequest_Time)(nil),
@@ -3519,7 +3604,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_pubsub_proto_rawDesc), len(file_tapedeck_v1_pubsub_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -407,8 +407,8 @@ export type PartitionInfo = Message<"tapedeck.v1.PartitionInfo"> & {
 
   /**
    * The first retained offset appended at or after the request's time, or the high watermark if
-   * there is none. Absent without a time, if the lookup failed, and from release 40f2275.
-   * For the request's event_time, see SeekRequest; releases up to 97a0b851 do not report that.
+   * there is none. Absent without a time, if the lookup failed, and from release 0.1.0.
+   * For the request's event_time, see SeekRequest; releases up to 0.3.0 do not report that.
    *
    * @generated from field: optional uint64 offset_at_time = 11;
    */
@@ -970,7 +970,7 @@ export type CreateSubscriptionRequest = Message<"tapedeck.v1.CreateSubscriptionR
     case: "time";
   } | {
     /**
-     * As in SeekRequest. It needs cluster version 4, and releases up to 97a0b851 ignore it.
+     * As in SeekRequest. It needs cluster version 4, and releases up to 0.3.0 ignore it.
      *
      * @generated from field: google.protobuf.Timestamp event_time = 19;
      */
@@ -2103,7 +2103,7 @@ export const DeleteSnapshotResponseSchema: GenMessage<DeleteSnapshotResponse> = 
  */
 export type GetClusterRequest = Message<"tapedeck.v1.GetClusterRequest"> & {
   /**
-   * Relay the request to this node and return its view. Release 40f2275 ignores the
+   * Relay the request to this node and return its view. Release 0.1.0 ignores the
    * field, so compare it with self in the response.
    *
    * @generated from field: string node = 1;

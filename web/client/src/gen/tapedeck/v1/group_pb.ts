@@ -234,7 +234,7 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
   lag?: bigint;
 
   /**
-   * The topics of GetGroupResponse.partitions, by name. Releases up to 97a0b851 do not report them.
+   * The topics of GetGroupResponse.partitions, by name. Releases up to 0.3.0 do not report them.
    *
    * @generated from field: repeated string topics = 8;
    */
@@ -394,7 +394,7 @@ export const GroupService: GenService<{
   serviceDesc(file_tapedeck_v1_group, 0);
 
 /**
- * GroupOffsetService changes the offsets of Kafka consumer groups. Releases up to 97a0b851 lack it.
+ * GroupOffsetService changes the offsets of Kafka consumer groups. Releases up to 0.3.0 lack it.
  *
  * @generated from service tapedeck.v1.GroupOffsetService
  */

@@ -10,8 +10,9 @@ import (
 )
 
 // besideAHungPartition returns the time for 4,000 small messages, while a handler hangs at the first of some others.
-func besideAHungPartition(t *testing.T, hungCount, hungBytes int, opts ...client.SubscriberOption) (took time.Duration) {
+func besideAHungPartition(t *testing.T, hungCount, hungBytes int, opts ...client.SubscriberOption) time.Duration {
 	const count = 4000
+	var took time.Duration
 	simulate(t, func(t *testing.T, c *client.Client) {
 		backlog(t, c, &subscriptionSettings{}, 4, 1, 0)
 		p, err := c.NewProducer(t.Context(), "jobs")
@@ -19,7 +20,8 @@ func besideAHungPartition(t *testing.T, hungCount, hungBytes int, opts ...client
 			t.Fatal(err)
 		}
 		publish := func(partition, bytes int) {
-			if err := p.PublishTo(t.Context(), uint32(partition), &client.Message{Payload: make([]byte, bytes)}, nil); err != nil {
+			m := &client.Message{Payload: make([]byte, bytes)}
+			if err := p.PublishTo(t.Context(), uint32(partition), m, nil); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -21,7 +21,7 @@ import (
 
 const endlessBatchMessages = 250
 
-// endlessBacklog is an ordered subscription that costs almost nothing to serve, so that a benchmark measures the client.
+// endlessBacklog is an ordered subscription that is cheap to serve, so that a benchmark measures the client.
 type endlessBacklog struct {
 	tapedeckv1connect.UnimplementedPubSubServiceHandler
 	tapedeckv1connect.UnimplementedAdminServiceHandler

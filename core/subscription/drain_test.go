@@ -59,5 +59,5 @@ func TestADrainReturnsOnlyTheMembersOwnMessages(t *testing.T) {
 
 	req := &call.ReportMember{Report: call.MemberReport{Drain: &call.Drain{Unstarted: at(0, 0)}}}
 	req.Target, req.Member = target(), "a"
-	b.fails(req, model.InvalidArgument, "")
+	_ = b.fails(req, model.InvalidArgument, "")
 }

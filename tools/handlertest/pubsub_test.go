@@ -49,7 +49,7 @@ func TestIntegrationPubsubHandlers(t *testing.T) {
 		}
 	}
 	languages := [][]string{{"python"}, {"golang"}, {"node"}, {"python", "golang", "node"}}
-	eachRun(t, versions{isPubsub: true}, func(t *testing.T, r *run) {
+	eachRun(t, versions{nodes: *nodesFlag, isPubsub: true}, func(t *testing.T, r *run) {
 		r.languages = languages[r.seed%4]
 		r.playWithFailovers(t, pubsubCases)
 	})
@@ -120,6 +120,10 @@ func (c *testCase) pubsubChurn(exactlyOnce bool) {
 		}
 	}
 	c.stop(publisher)
+	// The slow members leave in the middle of their work, and a fast one does the rest.
+	slow := slices.Clone(c.workers)
+	c.start(settings{NackPercent: 2, ExactlyOnce: exactlyOnce})
+	c.stop(slow...)
 	c.finish()
 	if exactlyOnce {
 		c.checkConfirmations()

@@ -15,7 +15,7 @@ type AckWatch struct {
 
 	place
 	generation model.Generation
-	pull       uint64
+	pull       pullTag
 }
 
 func (w *AckWatch) resolve(err *model.Error) {

@@ -85,16 +85,21 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 
 // Delivery is a message handed out.
 type Delivery struct {
+	// The order of the fields keeps it at 128 bytes.
+
 	Partition  model.Partition
+	Attempt    uint32 // from 1, as far as the broker counts it
 	Offset     model.Offset
 	Message    batch.Message
-	Attempt    uint32 // from 1, as far as the broker counts it
 	AppendTime model.Wall
 	Generation model.Generation // of the pull that delivered it
 	Lease      uint64           // mode shared: names this delivery
-	pull       uint64           // mode ordered: the number of the pull that delivered it
+	pull       pullTag          // mode ordered
 	running    bool             // see Start
 }
+
+// pullTag tells the deliveries of one offset apart. It is the low half of their pull's number.
+type pullTag uint32
 
 // Consumer is one member of a subscription.
 type Consumer struct {
@@ -194,7 +199,7 @@ type track struct {
 
 type handed struct {
 	offset    model.Offset
-	pull      uint64
+	pull      pullTag
 	processed bool
 }
 

@@ -77,7 +77,7 @@ func (c *Consumer) accept(t *track, generation model.Generation, r *call.PulledR
 	t.handed = slices.Grow(t.handed, len(ds))
 	for i := range ds {
 		d := &ds[i]
-		d.pull = c.pulling
+		d.pull = pullTag(c.pulling)
 		c.hold(d)
 		t.received = d.Offset + 1
 		t.handed = append(t.handed, handed{offset: d.Offset, pull: d.pull})

@@ -42,11 +42,7 @@ func (c *Consumer) Decode(result call.ClientResult) call.ClientResult {
 				d.err = model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", x.Partition, v.Base(), err)
 				return d
 			}
-			before := len(d.all)
-			d.all = appendDeliveries(d.all, x, v, messages, r.Generation)
-			for j := before; j < len(d.all); j++ {
-				d.bytes += d.all[j].Message.Size()
-			}
+			d.appendBatch(x, v, messages)
 		}
 		d.ranges[i] = d.all[first:]
 	}
@@ -80,24 +76,26 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 	return false, nil
 }
 
-func appendDeliveries(out []Delivery, r *call.PulledRange, v batch.View, messages []batch.Message,
-	generation model.Generation) []Delivery {
-	appended := v.AppendTime()
-	for i := range messages {
-		at := v.Base() + model.Offset(i)
-		if at < r.From || (r.To > 0 && at >= r.To) {
-			continue
+// appendBatch adds the messages of a batch that lie in a range.
+func (p *decodedPull) appendBatch(r *call.PulledRange, v batch.View, messages []batch.Message) {
+	base, appended := v.Base(), v.AppendTime()
+	first, end := v.Span(r.From, cmp.Or(r.To, v.Next()))
+	before := len(p.all)
+	p.all = p.all[:before+end-first] // Decode has counted them
+	for i := first; i < end; i++ {
+		// A composite literal would be built on the stack and copied.
+		d := &p.all[before+i-first]
+		d.Partition = r.Partition
+		d.Offset = base + model.Offset(i)
+		d.Message = messages[i]
+		d.AppendTime = appended
+		d.Generation = p.Generation
+		d.Attempt = 1
+		if d.Offset == r.From {
+			d.Attempt = max(r.Attempt, 1)
 		}
-		attempt := uint32(1)
-		if at == r.From {
-			attempt = max(r.Attempt, 1)
-		}
-		out = append(out, Delivery{
-			Partition: r.Partition, Offset: at, Message: messages[i], Attempt: attempt,
-			AppendTime: appended, Generation: generation,
-		})
+		p.bytes += d.Message.Size()
 	}
-	return out
 }
 
 // findTrack returns nil for a partition that has delivered nothing.

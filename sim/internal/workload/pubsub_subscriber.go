@@ -228,6 +228,9 @@ func (s *subscriber) ack(deliveries []*received) {
 	named := s.naming(deliveries)
 	q := &call.Ack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
 		Offsets: named.Offsets, Deliveries: named.Deliveries}
+	if s.sometimes(2) { // a try that the client has given up arrives after its retry
+		s.world.Loop.After(s.rand.Between(0, pubsubLease/2), func() { s.call(q, func(call.ClientResult, *model.Error) {}) })
+	}
 	s.call(q, func(result call.ClientResult, err *model.Error) {
 		var again []*received
 		for _, d := range deliveries {

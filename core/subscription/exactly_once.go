@@ -64,9 +64,9 @@ func (d *sharedDelivery) checkConsumer(h host.Group, isSupported bool) *model.Er
 	return call.CheckExactlyOnce(d.st.ref, &d.ls.settings, isSupported)
 }
 
-// update ignores a setting from a leader whose catalog lags.
+// update does not let a leader whose catalog lags end the guarantee.
 func (e *exactlyOnce) update(setting exactlyOnceSetting) {
-	if setting.changed <= e.changed {
+	if !setting.on && setting.changed <= e.changed {
 		return
 	}
 	if setting.on != e.on {

@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -56,12 +57,20 @@ func (m *Machine) importOutbox(h host.Group, c *command) error {
 			c.backup.Log, c.backup.End = tier.Log{}, x.End()
 		}
 	}
+	t, ok := h.Catalog().TopicByID(m.cfg.Topic)
+	isStaging := ok && t.IsStaging()
 	if len(c.backup.Outbox) > 0 {
 		if err := wire.Decode(c.backup.Outbox, &restored); err != nil {
 			return err
 		}
 		restored.Restored(c.backup.End)
-	} else if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.IsStaging() {
+		// A compaction's copies can name messages beyond the backup's end. Such a copy would block all releases, or take
+		// the ID of a new message. The other originals are not trimmed yet.
+		isRelease := func(o call.Outgoing) bool { return o.Topic != m.cfg.Topic }
+		if isStaging && !slices.ContainsFunc(restored.Batches, isRelease) {
+			restored.Batches = nil
+		}
+	} else if isStaging {
 		restored.Open.CloseBelow(c.backup.Log.Start) // a manifest that was rebuilt from the objects
 	}
 	if c.backup.Outbox = nil; restored.Used() {

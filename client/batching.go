@@ -12,6 +12,7 @@ type batching struct {
 	maxMessages int
 	wait        time.Duration // see WithBatchWait
 	concurrency int
+	isOrdered   bool // the subscription's mode
 }
 
 // due returns when messages that arrive now stop waiting. The wait counts from their publication: the broker can hold
@@ -79,15 +80,48 @@ func (q *scheduler) maxBatchKeys() int {
 	return max(1, (len(q.blocked)+q.batch.concurrency-1)/q.batch.concurrency)
 }
 
+// batchContents limits what joins a batch.
+type batchContents struct {
+	room      int
+	isOrdered bool
+
+	last     *session.Delivery
+	isMixed  bool // it has several partitions
+	hasRetry bool
+}
+
+// allows keeps an ordered redelivery apart from other partitions. They would otherwise fail in step with a poison
+// message, until their own first messages are dead letters too.
+func (b *batchContents) allows(d *session.Delivery) bool {
+	isMixed := b.isMixed || (b.last != nil && b.last.Partition != d.Partition)
+	hasRetry := b.hasRetry || d.Attempt > 1
+	return b.room > 0 && (!b.isOrdered || !isMixed || !hasRetry)
+}
+
+// add returns how many of the first deliveries join the batch.
+func (b *batchContents) add(ds []session.Delivery) int {
+	for i := range ds {
+		d := &ds[i]
+		if !b.allows(d) {
+			return i
+		}
+		b.isMixed = b.isMixed || (b.last != nil && b.last.Partition != d.Partition)
+		b.hasRetry = b.hasRetry || d.Attempt > 1
+		b.last = d
+		b.room--
+	}
+	return len(ds)
+}
+
 // takeBatch fills an empty task with the jobs of the keys that have been free for longest.
 func (q *scheduler) takeBatch(t *task) {
 	var parts [][]session.Delivery
-	room := q.batch.maxMessages
+	contents := batchContents{room: q.batch.maxMessages, isOrdered: q.batch.isOrdered}
 	take := func(jobs []job) (rest []job) {
-		for len(jobs) > 0 && room > 0 {
+		for len(jobs) > 0 && contents.allows(&jobs[0].ds[0]) {
 			ds := jobs[0].ds
-			n := min(len(ds), room)
-			parts, room = append(parts, ds[:n:n]), room-n
+			n := contents.add(ds)
+			parts = append(parts, ds[:n:n])
 			jobs[0].ds = ds[n:]
 			if n == len(ds) {
 				popJob(&jobs)
@@ -98,7 +132,8 @@ func (q *scheduler) takeBatch(t *task) {
 	if needsOrder := q.ready[0].key.ordered; !needsOrder { // then no job does
 		q.ready = take(q.ready)
 	}
-	for maxKeys := q.maxBatchKeys(); len(q.ready) > 0 && room > 0 && len(t.keys) < maxKeys; {
+	maxKeys := q.maxBatchKeys()
+	for len(q.ready) > 0 && len(t.keys) < maxKeys && contents.allows(&q.ready[0].ds[0]) {
 		first := popJob(&q.ready)
 		t.keys = append(t.keys, first.key)
 		q.blocked[first.key] = take(slices.Insert(q.blocked[first.key], 0, first))

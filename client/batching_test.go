@@ -96,6 +96,69 @@ func TestAHungBatchStopsOnlyItsPartition(t *testing.T) {
 	})
 }
 
+func TestAHungBatchOfManyPartitionsLeavesRoomForTheOthers(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		const partitions = 16
+		backlog(t, c, &subscriptionSettings{}, partitions, 1, 0)
+		p, err := c.NewProducer(t.Context(), "jobs")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = p.Close(t.Context()) }()
+		publish := func(count int) {
+			messages := make([]*client.Message, count)
+			for i := range messages {
+				messages[i] = &client.Message{Key: fmt.Append(nil, i)}
+			}
+			if _, err := p.PublishBatch(t.Context(), messages); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var hung, others atomic.Int64 // partitions
+		release := make(chan struct{})
+		publish(100)
+		s := subscriber(t, c, client.WithConcurrency(2), client.WithBuffer(200))
+		defer runBatches(t, s, 500, func(batch []*client.Message) error {
+			inBatch := map[uint32]bool{}
+			for _, m := range batch {
+				inBatch[m.Partition] = true
+				if m.Offset == 100 {
+					others.Add(1)
+				}
+			}
+			if len(inBatch) > 4 && hung.CompareAndSwap(0, int64(len(inBatch))) {
+				<-release
+			}
+			return nil
+		})()
+		defer close(release)
+		waitUntil(t, 5*time.Second, "a batch hangs", func() bool { return hung.Load() > 0 })
+		publish(150 * partitions)
+		waitUntil(t, 20*time.Second, "the other partitions go on", func() bool {
+			return hung.Load()+others.Load() == partitions
+		})
+	})
+}
+
+func TestAPoisonMessageTakesNoOtherPartitionsAlong(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		const count = 40
+		backlog(t, c, &subscriptionSettings{MaxDeliveryAttempts: 3, DeadLetterTopic: "dead"}, 4, count, count)
+		var handled atomic.Int64
+		isPoison := func(m *client.Message) bool { return m.Partition == 0 && m.Offset == 0 }
+		// The wait lets the redeliveries of all partitions meet.
+		s := subscriber(t, c, client.WithContinueOnError(func(error) {}), client.WithBatchWait(3*time.Second))
+		defer runBatches(t, s, 500, func(batch []*client.Message) error {
+			if slices.ContainsFunc(batch, isPoison) {
+				return errors.New("poison")
+			}
+			handled.Add(int64(len(batch)))
+			return nil
+		})()
+		waitUntil(t, 20*time.Second, "all but one are handled", func() bool { return handled.Load() >= count-1 })
+	})
+}
+
 func TestBatchWait(t *testing.T) {
 	inEachMode(t, func(t *testing.T, c *client.Client, settings *subscriptionSettings) {
 		backlog(t, c, settings, 4, 1, 0)

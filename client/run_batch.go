@@ -42,7 +42,11 @@ func (s *Subscriber) RunBatch(ctx context.Context, maxMessages int, f func(conte
 	if wait := s.cfg.batchWait; wait < 0 {
 		return fromModel(model.Invalid("WithBatchWait", "is %v; use a positive time, or 0 not to wait", wait), false)
 	}
-	batch := &batching{maxMessages: maxMessages, wait: s.cfg.batchWait, concurrency: max(s.cfg.concurrency, 1)}
+	batch := &batching{maxMessages: maxMessages, wait: s.cfg.batchWait, concurrency: max(s.cfg.concurrency, 1),
+		isOrdered: !s.cfg.session.Shared}
+	s.mu.Lock()
+	s.s.HandleBatches()
+	s.mu.Unlock()
 	r := &run{s: s, batch: batch}
 	r.call = func(ctx context.Context, out []handedOut) error {
 		messages := make([]*Message, len(out))

@@ -111,7 +111,7 @@ func (s *Subscriber) drain() {
 			running = append(running, *h.messages[i].r.d)
 		}
 	}
-	s.s.Drain(running)
+	s.s.Drain(s.c.now(), running)
 }
 
 func (s *Subscriber) abandonAll(cause error) {

@@ -14,7 +14,7 @@ type drain struct {
 // Drain says that the driver starts no more messages, and will Leave after the running ones. The consumer stops
 // pulling, and from cluster version 6 its other messages and its idle partitions go to other members. It needs
 // ConsumerConfig.Handover.
-func (c *Consumer) Drain(running []Delivery) {
+func (c *Consumer) Drain(now model.Mono, running []Delivery) {
 	if c.drain != nil {
 		return
 	}
@@ -26,6 +26,7 @@ func (c *Consumer) Drain(running []Delivery) {
 		c.drain.started[at] = max(c.drain.started[at], d.Lease)
 	}
 	c.beatNow = true
+	c.FlushAcks(now) // a partition is busy until its acks are stored
 }
 
 // drainStopsPulls makes an exception for a failed pull, which may have leased messages that only its repetition shows.

@@ -11,12 +11,20 @@ import (
 func (c *ConsumerConfig) controlsFlow() bool { return c.Handover && !c.Shared && c.Concurrency > 1 }
 
 // reservedMessages is the least that the coordinator reserves for a partition, in a buffer of that many messages.
-func (c *ConsumerConfig) reservedMessages(buffer int) int { return max(1, buffer/(2*c.Concurrency)) }
+func (c *Consumer) reservedMessages(buffer int) int { return max(1, buffer/(2*c.reservedParts())) }
+
+// reservedParts is the number of partitions that can be stuck at once, and one that is not.
+func (c *Consumer) reservedParts() int {
+	if c.flow.hasBatches { // one slow call can hold any number of partitions
+		return max(c.cfg.Concurrency, len(c.order))
+	}
+	return c.cfg.Concurrency
+}
 
 // isBufferLow reports whether the free part of the buffer is worth a pull.
 func (c *Consumer) isBufferLow() bool {
 	if c.cfg.controlsFlow() {
-		return c.cfg.MaxBuffered-c.held >= c.cfg.reservedMessages(c.cfg.MaxBuffered)
+		return c.cfg.MaxBuffered-c.held >= c.reservedMessages(c.cfg.MaxBuffered)
 	}
 	return c.held < c.cfg.LowMark
 }
@@ -24,8 +32,12 @@ func (c *Consumer) isBufferLow() bool {
 // flow turns the limit on the buffer's bytes into the number of messages that the coordinator divides.
 type flow struct {
 	messageBytes map[model.Partition]int // the average of the partition's last range
+	hasBatches   bool                    // see HandleBatches
 	reserved     int                     // messages per partition, as of the last pull
 }
+
+// HandleBatches says that one call of the driver's handler can have messages of several partitions.
+func (c *Consumer) HandleBatches() { c.flow.hasBatches = true }
 
 // noteMessageSizes precedes the arrival of a response.
 func (c *Consumer) noteMessageSizes(r *decodedPull) {
@@ -69,8 +81,8 @@ func (c *Consumer) flowControl() call.FlowControl {
 		return call.FlowControl{}
 	}
 	buffer := c.fittingMessages()
-	c.flow.reserved = c.cfg.reservedMessages(buffer)
-	return call.FlowControl{Buffer: uint32(buffer), Concurrency: uint32(min(c.cfg.Concurrency, c.cfg.MaxBuffered))}
+	c.flow.reserved = c.reservedMessages(buffer)
+	return call.FlowControl{Buffer: uint32(buffer), Concurrency: uint32(min(c.reservedParts(), c.cfg.MaxBuffered))}
 }
 
 // ackMessages is the number of processed messages that make an ordered ack due at once.

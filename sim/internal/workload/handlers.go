@@ -198,7 +198,7 @@ func (c *consumer) leave() {
 		for _, handler := range c.handlers.running {
 			running = append(running, handler.d)
 		}
-		c.session.Drain(running)
+		c.session.Drain(c.now(), running)
 	}
 	c.pump()
 }

@@ -50,8 +50,14 @@ export class Batching {
   take(busy: ReadonlyMap<string, unknown>): Lease[] {
     const maxLanes = this.#maxLanes(busy);
     const lanes = new Set<string>();
+    const isOrdered = this.#member.leases.ordering === "partition";
+    let hasRetry = false;
     const isWanted = (lease: Lease) => {
       const lane = this.lane(lease);
+      // An ordered redelivery stays apart from other partitions. They would otherwise fail in step with a poison
+      // message, until their own first messages are dead letters too.
+      const isMixed = lanes.size > (lanes.has(lane) ? 1 : 0);
+      if (isOrdered && isMixed && (hasRetry || lease.message.attempt > 1)) return false;
       return lanes.has(lane) || (lanes.size < maxLanes && !busy.has(lane));
     };
     const batch: Lease[] = [];
@@ -59,6 +65,7 @@ export class Batching {
       const lease = this.#member.take(isWanted);
       if (!lease) break;
       batch.push(lease);
+      hasRetry ||= lease.message.attempt > 1;
       lanes.add(this.lane(lease));
     }
     return batch.sort(({ message: a }, { message: b }) => a.partition - b.partition || Number(a.offset - b.offset));

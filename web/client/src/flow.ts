@@ -7,27 +7,35 @@ import type { Lease, Leases } from "./leases.js";
 export class FlowControl {
   readonly #leases: Leases;
   readonly #concurrency: number;
+  readonly #hasBatches: boolean;
   readonly #maxMessages: number;
   readonly #maxBytes: number;
   /** The average message size of each partition, in the last response that had it. */
   readonly #messageBytes = new Map<number, number>();
 
-  constructor(leases: Leases, concurrency: number, maxMessages: number, maxBytes: number) {
+  constructor(leases: Leases, concurrency: number, hasBatches: boolean, maxMessages: number, maxBytes: number) {
     this.#leases = leases;
-    this.#concurrency = Math.min(concurrency, maxMessages);
+    this.#concurrency = concurrency;
+    this.#hasBatches = hasBatches;
     this.#maxMessages = maxMessages;
     this.#maxBytes = maxBytes;
   }
 
+  /** The number of partitions that can be stuck at once, and one that is not. One slow batch can hold any number. */
+  get #reservedParts(): number {
+    const parts = Math.max(this.#concurrency, this.#hasBatches ? this.#leases.positions().size : 0);
+    return Math.min(parts, this.#maxMessages);
+  }
+
   /** Reports whether one handler's reserved part of the buffer is free. */
   get hasRoom(): boolean {
-    const reserved = Math.max(1, Math.floor(this.#maxMessages / (2 * this.#concurrency)));
+    const reserved = Math.max(1, Math.floor(this.#maxMessages / (2 * this.#reservedParts)));
     return this.#maxMessages - this.#leases.count >= reserved && this.#leases.bytes < this.#maxBytes;
   }
 
   /** The `flowControl` field of the next pull. */
   get request(): { buffer: number; concurrency: number } {
-    return { buffer: this.#fittingMessages(), concurrency: this.#concurrency };
+    return { buffer: this.#fittingMessages(), concurrency: this.#reservedParts };
   }
 
   /** Returns the size of the buffer, if the partitions in it go on with messages like their last ones. */

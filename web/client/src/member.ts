@@ -109,8 +109,8 @@ export class Member {
     this.#callbacks = new PartitionCallbacks(options, this.changed, (error) => this.reportException(error));
   }
 
-  /** `concurrency` is the number of messages that the application handles at once. */
-  start(concurrency: number): void {
+  /** `concurrency` is the number of messages or batches that the application handles at once. */
+  start(concurrency: number, hasBatches = false): void {
     this.#spawn(this.#stopPulls, async (signal) => {
       const { mode, keyOrdered, subscriptionId } = await this.#readSettings(signal, this.#connection.startTimeoutMs);
       this.leases.ordering = mode !== Mode.SHARED ? "partition" : keyOrdered ? "key" : "none";
@@ -120,7 +120,7 @@ export class Member {
         throw invalid(option, "requires an ordered subscription; members of a shared one own no partitions");
       }
       if (mode !== Mode.SHARED && concurrency > 1) {
-        this.#flow = new FlowControl(this.leases, concurrency, this.#maxMessages, this.#maxBytes);
+        this.#flow = new FlowControl(this.leases, concurrency, hasBatches, this.#maxMessages, this.#maxBytes);
       }
       // An earlier process with this name may have left a pull in flight.
       if (this.#options.member) this.#pulls.expectStray();

@@ -137,7 +137,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Delivery, void> {
     let call: Call | undefined;
-    this.#start(1);
+    this.#start(1, false);
     try {
       while (this.#goesOn()) {
         if (this.#turns.isDue) {
@@ -168,7 +168,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
     handler: (message: Delivery) => unknown,
     { concurrency = 1 }: { concurrency?: number } = {},
   ): Promise<void> {
-    await this.#dispatch(integer("concurrency", concurrency), () => {
+    await this.#dispatch(integer("concurrency", concurrency), false, () => {
       const call = this.#startCall();
       if (!call) return Infinity;
       void this.#handle({ calls: [call], lanes: [call.lease.group] }, () => handler(new Delivery(call, this.#calls)));
@@ -195,7 +195,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
       waitMs: integer("waitMs", waitMs, 0),
       concurrency: integer("concurrency", concurrency),
     });
-    await this.#dispatch(concurrency, () => {
+    await this.#dispatch(concurrency, true, () => {
       const delayMs = batching.delayMs(this.#busy);
       if (delayMs > 0) return delayMs;
       const leases = batching.take(this.#busy);
@@ -209,8 +209,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   /** Starts handlers until the subscriber stops. `startHandler` returns the time until it may start another. */
-  async #dispatch(concurrency: number, startHandler: () => number): Promise<void> {
-    this.#start(concurrency);
+  async #dispatch(concurrency: number, hasBatches: boolean, startHandler: () => number): Promise<void> {
+    this.#start(concurrency, hasBatches);
     try {
       while (this.#goesOn()) {
         const hasRoom = this.#running.size < concurrency;
@@ -286,10 +286,10 @@ export class Subscriber implements AsyncIterable<Delivery> {
     }
   }
 
-  #start(concurrency: number): void {
+  #start(concurrency: number, hasBatches: boolean): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
-    this.#member.start(concurrency);
+    this.#member.start(concurrency, hasBatches);
     void this.#calls.watch(this.#stopped.signal);
     // A `for await` loop notices the signal only after its body.
     const stopWatching = onAbort(this.#options.signal, () => this.#drain());

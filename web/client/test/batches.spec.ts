@@ -253,3 +253,37 @@ test("large messages lower the buffer of the other partitions only when they fil
   release();
   await Promise.all([subscriber.close(), done]);
 });
+
+test("an ordered redelivery shares no batch with another partition", async () => {
+  const { subscription, publish, drained } = await setUp({ partitions: 4, keys: 40 });
+  await publish(40);
+  const retries: Set<number>[] = [];
+  let hasFailed = false;
+  const subscriber = client.subscribe(subscription, { onError: () => {} });
+  const running = subscriber.runBatch(
+    (messages) => {
+      const partitions = new Set(messages.map(({ partition }) => partition));
+      if (messages.some(({ attempt }) => attempt > 1)) retries.push(partitions);
+      if (hasFailed) return;
+      hasFailed = true;
+      throw new Error("poison");
+    },
+    // The wait lets the redeliveries of all partitions meet.
+    { batchSize: 40, waitMs: 3000 },
+  );
+  await drained();
+  await subscriber.close();
+  await running;
+  expect(retries.map(({ size }) => size)).toEqual([1, 1, 1, 1]);
+});
+
+test("concurrent batches reserve a part of the buffer for each partition", async () => {
+  const { subscription } = await setUp({ partitions: 16 });
+  let parts = 0;
+  const observed = observe("Pull", (request) => (parts = (request as PullRequest).flowControl?.concurrency ?? 0));
+  const subscriber = observed.subscribe(subscription);
+  const running = subscriber.runBatch(() => {}, { batchSize: 10, concurrency: 2 });
+  await until(() => parts === 16);
+  await subscriber.close();
+  await running;
+});

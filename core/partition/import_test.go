@@ -18,7 +18,7 @@ func TestARestoreDropsTheCopiesOfAScheduleCompaction(t *testing.T) {
 		saved := outbox.State{Epoch: 1, Batches: []call.Outgoing{{Topic: target, Batch: messages(1, batch.Options{})}}}
 		var c command
 		c.backup.Outbox = wire.Encode(&saved)
-		if err := m.importOutbox(h, &c); err != nil {
+		if err := m.importOutbox(m.host.Of(h), &c); err != nil {
 			t.Fatal(err)
 		}
 		var restored outbox.State

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -13,7 +14,8 @@ import (
 // The manifest can be newer than the uploaded segments, so its copies may name messages that the backup lacks.
 func TestARestoreDropsTheCopiesOfAScheduleCompaction(t *testing.T) {
 	for target, isKept := range map[model.TopicID]bool{testTopic: false, testTopic + 1: true} {
-		h, m := lead(t, Limits{})
+		m := New(Config{Group: 1024, Topic: testTopic})
+		h := grouptest.New(m)
 		h.Cat.PutTopic(&model.Topic{ID: testTopic, Name: model.StagingName("orders")})
 		saved := outbox.State{Epoch: 1, Batches: []call.Outgoing{{Topic: target, Batch: messages(1, batch.Options{})}}}
 		var c command

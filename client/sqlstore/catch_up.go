@@ -3,9 +3,11 @@ package sqlstore
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
 	"time"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -15,8 +17,9 @@ import (
 // checkInterval is how often it does so while it runs, because a database can fail over to an older copy.
 const checkInterval = 10 * time.Second
 
-// errBehind ends a membership, so that catchUp does not call the handler beside the subscriber.
-var errBehind = errors.New("the database lacks messages that were acked")
+// errBlocked means that the handler has failed on a fetched message. The API does not show whether an operator has
+// discarded that message or a restore has lost it, so its partition waits for the operator.
+var errBlocked = errors.New("blocked by a message that the broker has passed and the database lacks")
 
 // missing is the messages of a partition from an offset up to the broker's cursor.
 type missing struct {
@@ -26,24 +29,20 @@ type missing struct {
 
 // catchUp applies the messages that the broker has passed and the database lacks.
 func (w *worker) catchUp(ctx context.Context) error {
-	sub, err := w.look(ctx)
-	if err != nil {
+	all, err := w.findMissing(ctx)
+	if errors.Is(err, errNotStarted) {
 		return err
 	}
-	if err := retryRace(ctx, func() error { return w.s.start(ctx, sub) }); err != nil {
-		return err
-	}
-	all, err := w.findMissing(ctx, sub)
 	if err != nil {
-		return err
+		return nil //nolint:nilerr // an idle worker outlasts an outage of the broker or the database
 	}
 	for _, m := range all {
-		end, err := w.fill(ctx, m.cursor, m.from)
+		end, err := w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
 		if err == nil && end < m.cursor.Offset {
 			err = w.pass(ctx, m.cursor, end, m.cursor.Offset)
 		}
 		// After a fence, the partition's owner is filling the gap.
-		if err != nil && !errors.Is(err, ErrFenced) {
+		if err != nil && !errors.Is(err, ErrFenced) && !errors.Is(err, errBlocked) {
 			return err
 		}
 	}
@@ -51,7 +50,14 @@ func (w *worker) catchUp(ctx context.Context) error {
 }
 
 // findMissing reads the rows after the cursors. An ack follows its commit, so a row is then normally not behind.
-func (w *worker) findMissing(ctx context.Context, sub *tapedeckv1.GetSubscriptionResponse) ([]missing, error) {
+func (w *worker) findMissing(ctx context.Context) ([]missing, error) {
+	sub, err := w.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.start(ctx, sub); err != nil {
+		return nil, err
+	}
 	if w.follows.Load() {
 		return nil, nil
 	}
@@ -59,11 +65,11 @@ func (w *worker) findMissing(ctx context.Context, sub *tapedeckv1.GetSubscriptio
 	if err != nil {
 		return nil, err
 	}
-	_, hasStarted := rows[partStarted]
 	var all []missing
 	for _, p := range sub.GetPartitions() {
-		row, exists := rows[int64(p.GetPartition())]
-		if (exists || hasStarted) && uint64(row.next) < p.GetCursor() {
+		row := rows[int64(p.GetPartition())]
+		isIdle := p.GetLag() == 0 // otherwise the next delivery fills the gap
+		if isIdle && uint64(row.next) < p.GetCursor() {
 			cursor := &client.Message{
 				Topic:      w.s.topic,
 				Partition:  p.GetPartition(),
@@ -76,23 +82,35 @@ func (w *worker) findMissing(ctx context.Context, sub *tapedeckv1.GetSubscriptio
 	return all, nil
 }
 
-// watch returns errBehind once messages are missing, or nil when ctx ends.
+// watch catches up until that fails or ctx ends. It runs beside the subscriber, whose end cancels it.
 func (w *worker) watch(ctx context.Context) error {
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
 	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if err := w.catchUp(ctx); err != nil {
+			return err
+		}
+		if !sleep(ctx, checkInterval) {
 			return nil
 		}
-		// An idle worker outlasts an outage of the broker or the database, so errors wait for the next check.
-		sub, err := w.look(ctx)
-		if err != nil {
-			continue
-		}
-		if all, err := w.findMissing(ctx, sub); err == nil && len(all) > 0 {
-			return errBehind
-		}
 	}
+}
+
+// reportBlocked tells the operator how to move the row from its offset past a fetched message that has failed.
+func (w *worker) reportBlocked(ctx context.Context, m *client.Message, from uint64, cause error) error {
+	s := w.s
+	row, err := s.readRow(ctx, s.db, int64(m.Partition))
+	if err == nil && row == nil {
+		// A later partition's row was rolled back with its first message, and the statement below needs it.
+		// If this fails, another member has inserted it, or the next report does.
+		_ = s.insertUnused(ctx, s.db, int64(m.Partition), from)
+	}
+	statement := fmt.Sprintf("UPDATE %s SET next_offset = %d WHERE subscription = '%s' AND part = %d AND next_offset = %d",
+		s.cfg.Table, m.Offset+1, strings.ReplaceAll(s.cfg.Subscription, "'", "''"), m.Partition, from)
+	err = fmt.Errorf("partition %d of %s is %w: offset %d: %w; fix the cause, or to leave the message out, "+
+		"as after skip --discard, run: %s", m.Partition, s.cfg.Subscription, errBlocked, m.Offset, cause, statement)
+	if s.cfg.Blocked != nil {
+		s.cfg.Blocked(err)
+	} else {
+		slog.ErrorContext(ctx, "sqlstore: a partition is blocked", "error", err)
+	}
+	return err
 }

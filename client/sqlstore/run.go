@@ -49,21 +49,25 @@ func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store
 // joins again by itself. Of options, WithConcurrency lets partitions be worked on
 // side by side, each in a transaction of its own.
 //
-// Before it joins, Run applies the messages of all partitions that the broker has passed
-// and the database lacks, as after a restore. It checks for them every ten seconds.
+// Run also fetches and applies the messages that the broker has passed and the database lacks, as after a restore.
+// It checks for them when it starts and every ten seconds. The handler's error on such a message goes to
+// Config.Blocked and does not end Run.
+//
+// After Client.Shutdown, Run returns nil. Shutdown waits for a delivered message, and so for the missing ones before
+// it. The work on other missing messages is canceled.
 func (s *Store) Run(ctx context.Context, c *client.Client, f Handler, opts ...client.SubscriberOption) error {
+	started := *s
+	started.needsStart = true
+	w := &worker{s: &started, c: c, f: f, gate: newGate()}
 	for fenced := 0; ; {
-		w := &worker{s: s, c: c, f: f, applied: map[uint32]uint64{}}
 		err := w.run(ctx, opts)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, errBehind):
-			continue
 		case !errors.Is(err, ErrFenced):
 			return err
 		}
-		if fenced++; w.useful.Load() {
+		if fenced++; w.useful.Swap(false) {
 			fenced = 0
 		}
 		if fenced == fencedInRow {
@@ -72,45 +76,52 @@ func (s *Store) Run(ctx context.Context, c *client.Client, f Handler, opts ...cl
 	}
 }
 
-// worker is one membership.
+// worker is one call of Run.
 type worker struct {
 	s       *Store
 	c       *client.Client
 	f       Handler
-	useful  atomic.Bool // a message was applied or recognized
-	follows atomic.Bool // the broker leaves out messages on purpose
-
-	mu      sync.Mutex
-	applied map[uint32]uint64 // by partition: below it all is, as far as was seen
+	gate    *gate
+	useful  atomic.Bool              // a message was applied or recognized in this membership
+	follows atomic.Bool              // the broker leaves out messages on purpose
+	marker  atomic.Pointer[rowState] // the start marker as last seen
 }
 
+// handlerError tells the handler's errors from those of the store.
+type handlerError struct{ error }
+
+func (e handlerError) Unwrap() error { return e.error }
+
+// run is one membership.
 func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error {
 	sub, err := w.c.Subscribe(ctx, w.s.cfg.Subscription, opts...)
 	if err != nil {
 		return err
 	}
-	if err := w.catchUp(ctx); err != nil {
+	state, err := w.look(ctx)
+	if err != nil {
 		return err
 	}
-	// Only the handler's own error counts an attempt. Any other error cancels the context
-	// first, so that an unreachable database does not dead-letter messages.
+	if err := w.start(ctx, state); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
 	watching.Go(func() { cancel(w.watch(ctx)) })
-	var failed atomic.Pointer[client.Message]
-	handler := w.f
-	w.f = func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
-		err := handler(ctx, tx, m)
-		if err != nil {
-			failed.CompareAndSwap(nil, m)
-		}
-		return err
-	}
 	err = sub.Run(ctx, func(ctx context.Context, m *client.Message) error {
 		err := w.handle(ctx, m)
-		if err != nil && ctx.Err() == nil && failed.Load() != m {
+		var failed handlerError
+		switch {
+		case err == nil || ctx.Err() != nil:
+		case errors.Is(err, errBlocked):
+			m.NackWithError(checkInterval, err)
+			return nil
+		case errors.As(err, &failed):
+			return failed.error
+		default:
+			// Canceling first counts no attempt, so that an unreachable database does not dead-letter messages.
 			cancel(err)
 		}
 		return err
@@ -133,10 +144,10 @@ func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse,
 }
 
 func (w *worker) handle(ctx context.Context, m *client.Message) error {
-	if m.Offset < w.below(m.Partition) {
-		return nil // came again with what was recognized below
+	_, err := w.apply(ctx, w.gate.shared, m, m.Offset)
+	if errors.Is(err, errNotStarted) {
+		err = w.restartAndApply(ctx, m)
 	}
-	err := w.apply(ctx, m, m.Offset)
 	var gap *GapError
 	if !errors.As(err, &gap) {
 		return err
@@ -145,40 +156,54 @@ func (w *worker) handle(ctx context.Context, m *client.Message) error {
 		return err
 	}
 	if !w.follows.Load() {
-		if gap.From, err = w.fill(ctx, m, gap.From); err != nil {
+		if gap.From, err = w.fill(ctx, w.gate.shared, m, gap.From); err != nil {
 			return err
 		}
 	}
-	return w.apply(ctx, m, gap.From) // fill has found no other message before it
+	_, err = w.apply(ctx, w.gate.shared, m, gap.From) // fill has found no other message before it
+	return err
 }
 
-func (w *worker) apply(ctx context.Context, m *client.Message, over uint64) error {
-	if w.follows.Load() {
-		over = 0
-	}
-	outcome, next, err := w.s.apply(ctx, m, w.f, over)
+func (w *worker) restartAndApply(ctx context.Context, m *client.Message) error {
+	sub, err := w.look(ctx)
 	if err != nil {
 		return err
 	}
-	w.useful.Store(true)
-	if outcome == Repeated {
-		w.mu.Lock()
-		w.applied[m.Partition] = next
-		w.mu.Unlock()
+	if err := w.start(ctx, sub); err != nil {
+		return err
 	}
-	return nil
+	_, err = w.apply(ctx, w.gate.shared, m, m.Offset)
+	return err
 }
 
-func (w *worker) below(partition uint32) uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.applied[partition]
+// apply returns the row's offset after the message.
+func (w *worker) apply(ctx context.Context, enter entry, m *client.Message, over uint64) (uint64, error) {
+	leave, err := enter(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer leave()
+	if w.follows.Load() {
+		over = 0
+	}
+	_, next, err := w.s.apply(ctx, m, w.callHandler, over)
+	if err == nil {
+		w.useful.Store(true)
+	}
+	return next, err
+}
+
+func (w *worker) callHandler(ctx context.Context, tx *sql.Tx, m *client.Message) error {
+	if err := w.f(ctx, tx, m); err != nil {
+		return handlerError{err}
+	}
+	return nil
 }
 
 // fill applies [from, to.Offset), which the broker takes for done and the
 // database does not know. What retention took of it is told and left out.
 // It returns the offset from which compaction has left no message before to.
-func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) (uint64, error) {
+func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from uint64) (uint64, error) {
 	for count := uint64(1); from < to.Offset; count = fillAtOnce { // most gaps of a compacted topic are empty
 		r, err := w.c.Fetch(ctx, client.FetchRequest{Topic: to.Topic, Partition: to.Partition, Offset: from,
 			MaxMessages: uint32(min(to.Offset-from, count)), Wait: fillWait})
@@ -206,10 +231,14 @@ func (w *worker) fill(ctx context.Context, to *client.Message, from uint64) (uin
 				continue
 			}
 			m.Generation = to.Generation
-			if err := w.apply(ctx, m, from); err != nil {
+			next, err := w.apply(ctx, enter, m, from)
+			if errors.As(err, new(handlerError)) && ctx.Err() == nil {
+				return 0, w.reportBlocked(ctx, m, from, err)
+			}
+			if err != nil {
 				return 0, err
 			}
-			from = max(m.Offset+1, w.below(m.Partition)) // another member may fill the same gap
+			from = next // another member may fill the same gap
 		}
 	}
 	return from, nil

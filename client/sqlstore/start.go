@@ -14,10 +14,14 @@ import (
 // records all cursors. A row that has applied nothing has generation 0, and so have these two markers.
 const (
 	// partStarted says that all partitions had rows. One without a row was added later, and begins at offset 0.
+	// The marker's offset counts the messages that were passed by then.
 	partStarted = -1
 	// partForgotten says that the user has chosen to begin at the broker's cursors.
 	partForgotten = -2
 )
+
+// errNotStarted means that the start marker has gone while Run was running.
+var errNotStarted = errors.New("the cursor table has lost the subscription's rows")
 
 // racePause is the first pause after a statement that may have lost to another process. It doubles.
 const racePause = 20 * time.Millisecond
@@ -29,16 +33,30 @@ func retryRace(ctx context.Context, step func() error) error {
 		if err == nil || try == tries || errors.Is(err, ErrReplaced) {
 			return err
 		}
-		select {
-		case <-time.After(racePause << (try - 1)):
-		case <-ctx.Done():
+		if !sleep(ctx, racePause<<(try-1)) {
 			return err
 		}
 	}
 }
 
-// start records the cursors of the partitions without a row, unless an earlier Run has.
-func (s *Store) start(ctx context.Context, sub *tapedeckv1.GetSubscriptionResponse) error {
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// start makes sure that the table has the start marker.
+func (w *worker) start(ctx context.Context, sub *tapedeckv1.GetSubscriptionResponse) error {
+	return retryRace(ctx, func() error { return w.tryStart(ctx, sub) })
+}
+
+// tryStart records the cursors of the partitions without a row, unless an earlier Run has.
+func (w *worker) tryStart(ctx context.Context, sub *tapedeckv1.GetSubscriptionResponse) error {
+	s := w.s
 	rows, err := s.readRows(ctx)
 	if err != nil {
 		return err
@@ -53,18 +71,28 @@ func (s *Store) start(ctx context.Context, sub *tapedeckv1.GetSubscriptionRespon
 		}
 		delete(rows, part) // of a deleted subscription, which has applied nothing there
 	}
-	if _, hasStarted := rows[partStarted]; hasStarted {
+	if marker, hasStarted := rows[partStarted]; hasStarted {
+		w.marker.Store(&marker)
 		return nil
 	}
-	var added []*tapedeckv1.SubscriptionPartition
-	for _, p := range sub.GetPartitions() {
-		if _, exists := rows[int64(p.GetPartition())]; !exists {
-			added = append(added, p)
-		}
+	if lost := w.marker.Load(); lost != nil && !wasForgotten {
+		return w.restoreMarker(ctx, lost)
 	}
-	if err := s.insertCursors(ctx, added); err != nil {
+	var added []*tapedeckv1.SubscriptionPartition
+	var passed uint64
+	for _, p := range sub.GetPartitions() {
+		row, exists := rows[int64(p.GetPartition())]
+		if exists {
+			passed += uint64(row.next)
+			continue
+		}
+		added = append(added, p)
+		passed += max(p.GetCursor(), p.GetLogStart()) - p.GetLogStart()
+	}
+	if err := s.insertCursors(ctx, added, passed); err != nil {
 		return err
 	}
+	w.marker.Store(&rowState{next: int64(passed)})
 	if s.cfg.Skipped == nil || wasForgotten || sub.GetEarliest() == nil {
 		return nil
 	}
@@ -77,7 +105,18 @@ func (s *Store) start(ctx context.Context, sub *tapedeckv1.GetSubscriptionRespon
 	return nil
 }
 
-func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.SubscriptionPartition) error {
+// restoreMarker follows the restore of a backup from before the first Run. If that Run began with the oldest messages,
+// the marker alone has them all applied again. Otherwise the offsets at which it began are lost.
+func (w *worker) restoreMarker(ctx context.Context, lost *rowState) error {
+	if lost.next > 0 || w.follows.Load() {
+		return fmt.Errorf("%s: %w, as after a restore; stop the members, call Forget, "+
+			"seek to the first messages that the database lacks, and start them again", w.s.cfg.Subscription, errNotStarted)
+	}
+	return w.s.insertCursors(ctx, nil, 0)
+}
+
+func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.SubscriptionPartition, passed uint64,
+) error {
 	tx, err := s.db.BeginTx(ctx, s.cfg.Tx)
 	if err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
@@ -87,7 +126,7 @@ func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.Subs
 	if err != nil {
 		return fmt.Errorf("remove the unused rows of %s: %w", s.cfg.Subscription, err)
 	}
-	if err := s.insertUnused(ctx, tx, partStarted, 0); err != nil {
+	if err := s.insertUnused(ctx, tx, partStarted, passed); err != nil {
 		return err
 	}
 	for _, p := range partitions {
@@ -101,8 +140,8 @@ func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.Subs
 	return nil
 }
 
-func (s *Store) insertUnused(ctx context.Context, tx *sql.Tx, part int64, next uint64) error {
-	_, err := tx.ExecContext(ctx, s.insert, s.cfg.Subscription, part, int64(s.cfg.SubscriptionID), int64(next), int64(0))
+func (s *Store) insertUnused(ctx context.Context, q querier, part int64, next uint64) error {
+	_, err := q.ExecContext(ctx, s.insert, s.cfg.Subscription, part, int64(s.cfg.SubscriptionID), int64(next), int64(0))
 	if err != nil {
 		return fmt.Errorf("insert the cursor row of partition %d: %w", part, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tapedeck/tapedeck/client"
 )
@@ -27,6 +28,9 @@ var errAgain = errors.New("the cursor row was changed concurrently")
 
 // tries bounds how often a transaction is begun anew because of errAgain.
 const tries = 5
+
+// conflictTries bounds the transactions for a message that the database rolls back in favor of others.
+const conflictTries = 20
 
 // GapError: the message is not the next one. [From, To) was not applied.
 type GapError struct {
@@ -52,10 +56,14 @@ type Config struct {
 	// applied; of one range perhaps again after a crash. It is also told of those that a subscription
 	// from the earliest message had passed before Run first used the table, unless Forget was called.
 	Skipped func(partition uint32, from, to uint64)
+	// Blocked is called when the handler fails on a message that the broker has passed and the database lacks.
+	// Only that partition waits, and Run tries again every ten seconds. The error wraps the handler's and says
+	// how to leave the message out. Calls may be concurrent. The default logs the error with log/slog.
+	Blocked func(error)
 }
 
 // Handler does in tx what a message asks for. It must not end tx. When it fails,
-// nothing of it stays.
+// nothing of it stays. It is called again if the database rolls tx back because of a conflict.
 type Handler func(ctx context.Context, tx *sql.Tx, m *client.Message) error
 
 // Outcome is what became of a message without an error. It may be acked.
@@ -72,6 +80,8 @@ type Store struct {
 	db    *sql.DB
 	cfg   Config
 	topic string
+	// needsStart is set in Run's copy. A missing start marker then means a restore, so no delivery may begin a row.
+	needsStart bool
 
 	create, move, read, insert, claim, forget string
 	readAll, removeUnused, probe              string
@@ -193,10 +203,22 @@ func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over ui
 	}
 	for try := 1; ; try++ {
 		outcome, next, err := s.attempt(ctx, m, f, over)
-		if err == nil || try == tries || !errors.Is(err, errAgain) {
+		switch {
+		case isConflict(err) && try < conflictTries:
+			if !sleep(ctx, racePause*time.Duration(try)) {
+				return 0, 0, err
+			}
+		case errors.Is(err, errAgain) && try < tries:
+		default:
 			return outcome, next, err
 		}
 	}
+}
+
+// isConflict reports a serialization failure or a deadlock, from a driver that exposes the SQLSTATE as pq and pgx do.
+func isConflict(err error) bool {
+	var coded interface{ SQLState() string }
+	return errors.As(err, &coded) && (coded.SQLState() == "40001" || coded.SQLState() == "40P01")
 }
 
 func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over uint64) (Outcome, uint64, error) {
@@ -234,6 +256,8 @@ func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over 
 	switch {
 	case err != nil:
 		return 0, 0, err
+	case at == nil && s.needsStart:
+		return 0, 0, errNotStarted
 	case at == nil:
 		if _, err := tx.ExecContext(ctx, s.insert, s.cfg.Subscription, int64(m.Partition), int64(s.cfg.SubscriptionID),
 			int64(m.Offset)+1, int64(m.Generation)); err != nil {
@@ -292,6 +316,7 @@ type rowState struct {
 }
 
 type querier interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 

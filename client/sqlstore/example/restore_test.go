@@ -28,6 +28,7 @@ func simulateBench(t *testing.T, partitions uint32, test func(*bench)) {
 		b.db.SetMaxOpenConns(1) // a second connection would wait for SQLite's lock in real time
 		b.exec(schema)
 		b.store, err = sqlstore.Open(b.ctx, b.c, b.db, sqlstore.Config{Subscription: "orders/books",
+			Blocked: func(err error) { b.blocked.Store(&err) },
 			Skipped: func(_ uint32, from, to uint64) { b.skipped = append(b.skipped, [2]uint64{from, to}) }})
 		b.must(err)
 		b.producer, err = b.c.NewProducer(b.ctx, "orders")

@@ -36,6 +36,7 @@ type bench struct {
 	producer *client.Producer
 	address  string
 	skipped  [][2]uint64
+	blocked  atomic.Pointer[error]
 }
 
 func newBench(t *testing.T, partitions uint32, subscription *tapedeckv1.CreateSubscriptionRequest) *bench {

@@ -31,6 +31,7 @@ var pubsubPrograms = map[string][]string{
 }
 
 var pubsubCases = map[string]func(*testCase){
+	"nacks":         (*testCase).pubsubNacks,
 	"at-least-once": func(c *testCase) { c.pubsubChurn(false) },
 	"exactly-once":  func(c *testCase) { c.pubsubChurn(true) },
 }
@@ -85,6 +86,22 @@ func (c *testCase) createThroughPubsub(exactlyOnce bool) {
 		}
 		return exists
 	})
+}
+
+// pubsubNacks has a member nack while it has later messages of the key, and another one is waiting for work.
+func (c *testCase) pubsubNacks() {
+	c.balancer = startBalancer(c.t, c.cluster.Addresses())
+	c.createTopic(c.topic, 1)
+	c.createThroughPubsub(false)
+	for range 2 {
+		c.start(settings{DelayMs: 300, NackPercent: 20})
+	}
+	c.await("both members pull", func() bool {
+		s, err := c.state()
+		return err == nil && len(s.GetMembers()) >= 2
+	})
+	c.publish(8, 40)
+	c.finish()
 }
 
 // pubsubChurn has members nack, join, leave, die and reconnect, while messages arrive.

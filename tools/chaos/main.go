@@ -30,6 +30,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/compacted"
+	"github.com/tapedeck/tapedeck/tools/chaos/internal/liveness"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/scheduled"
 )
 
@@ -41,6 +42,7 @@ type options struct {
 	outage    time.Duration
 	nodes     int
 	losses    int
+	width     int
 	seed      uint64
 	rate      int
 	messages  int
@@ -73,7 +75,8 @@ func main() {
 	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",
 		"released binaries for the upgrade scenario, oldest first and separated by commas")
 	flag.IntVar(&o.size, "size", 0, "mean message size in the power-loss scenario (default 400)")
-	flag.IntVar(&o.losses, "losses", 5, "number of power losses in the power-loss scenario")
+	flag.IntVar(&o.losses, "losses", 5, "number of losses in the power-loss scenario, and of each kind in failover")
+	flag.IntVar(&o.width, "partitions", 2000, "number of partitions in the scenarios cpu-limit and failover")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
 	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen and tiering, in GiB")
@@ -134,6 +137,21 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	},
 	"scheduled": func(s *stage, ctx context.Context) error {
 		return scheduled.Run(ctx, s.Stage, s.nodes, s.messages, counter)
+	},
+
+	"cpu-limit": func(s *stage, ctx context.Context) error {
+		c, err := s.NewCluster(s.nodes)
+		if err != nil {
+			return err
+		}
+		return liveness.CPULimit(ctx, s.Stage, c, s.width, s.rate, s.time)
+	},
+	"failover": func(s *stage, ctx context.Context) error {
+		c, _, err := s.newClusterOnImages(ctx)
+		if err != nil {
+			return err
+		}
+		return liveness.Failover(ctx, s.Stage, c, s.width, s.losses)
 	},
 
 	"tls":       (*stage).moveToTLS,

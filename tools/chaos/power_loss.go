@@ -34,22 +34,9 @@ type image struct {
 // and ack must survive, and a control file that was written without fsync must be lost. This does not
 // model a drive that loses its own write cache.
 func (s *stage) powerLoss(ctx context.Context) error {
-	var images []*image
-	for i := range s.nodes {
-		dir := filepath.Join(s.Dir, fmt.Sprint("disk", i+1))
-		m := &image{file: dir + ".img", dir: dir}
-		s.Defer(m.detach) // runs after the nodes are stopped
-		if err := m.create(ctx); err != nil {
-			return fmt.Errorf("%w: it needs Linux, mkfs.ext4 and permission to mount loop devices: %w", errSkipped, err)
-		}
-		images = append(images, m)
-	}
-	c, err := s.NewCluster(s.nodes, "--segment-size", "1MiB")
+	c, images, err := s.newClusterOnImages(ctx, "--segment-size", "1MiB")
 	if err != nil {
 		return err
-	}
-	for i, n := range c.Nodes {
-		n.Data = filepath.Join(images[i].dir, "data")
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue = true
@@ -72,6 +59,29 @@ func (s *stage) powerLoss(ctx context.Context) error {
 		}
 	}
 	return n.end(ctx)
+}
+
+// newClusterOnImages gives each node a file system of its own.
+func (s *stage) newClusterOnImages(ctx context.Context, flags ...string) (*harness.Cluster, []*image, error) {
+	var images []*image
+	for i := range s.nodes {
+		dir := filepath.Join(s.Dir, fmt.Sprint("disk", i+1))
+		m := &image{file: dir + ".img", dir: dir}
+		s.Defer(m.detach) // runs after the nodes are stopped
+		if err := m.create(ctx); err != nil {
+			return nil, nil, fmt.Errorf("%w: it needs Linux, mkfs.ext4 and permission to mount loop devices: %w",
+				errSkipped, err)
+		}
+		images = append(images, m)
+	}
+	c, err := s.NewCluster(s.nodes, flags...)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, n := range c.Nodes {
+		n.Data = filepath.Join(images[i].dir, "data")
+	}
+	return c, images, nil
 }
 
 // cutPower discards what the nodes have not synced, kills them and mounts their images again. Each

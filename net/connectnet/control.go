@@ -2,49 +2,69 @@ package connectnet
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // Control packets use a second connection to the peer, so that they wait neither in the send queue
-// nor in the socket buffers behind data. Every release accepts several connections from one peer.
+// nor in the socket buffers behind data. Heartbeats use a third, because a busy node has many control
+// packets. Every release accepts several connections from one peer.
 //
-// The control connection is opened on demand and ends with the data connection: a node that cannot
-// send entries must not keep its leaderships with heartbeats. While there is none, control packets
-// travel with the data.
+// These connections are opened on demand and end with the data connection: a node that cannot
+// send entries must not keep its leaderships with heartbeats. While one is missing, its packets
+// travel on the next best.
 
 // SendControl is Send for a packet that may overtake those of Send and SendNow. If now is set, a
 // small packet is written on the caller's thread, as by SendNow.
 func (n *Net) SendControl(to model.NodeID, packet [][]byte, now bool) {
-	p := n.peer(to)
-	if p == nil {
-		return
+	if p := n.peer(to); p != nil {
+		p.control.orElse(p).offer(packet, now)
 	}
-	if p.control.open.Load() {
-		p = p.control
-	} else {
-		p.control.rouse()
+}
+
+// SendHeartbeat is SendNow for a packet that may overtake all others.
+func (n *Net) SendHeartbeat(to model.NodeID, packet [][]byte) {
+	if p := n.peer(to); p != nil {
+		p.heartbeats.orElse(p.control.orElse(p)).offer(packet, true)
 	}
+}
+
+// orElse returns the sender of an additional connection if that is open. Otherwise it asks for the connection.
+func (p *peer) orElse(fallback *peer) *peer {
+	if p.open.Load() {
+		return p
+	}
+	p.rouse()
+	return fallback
+}
+
+func (p *peer) offer(packet [][]byte, now bool) {
 	if !now || !p.writeNow(packet) {
 		p.push(packet)
 	}
 }
 
-// startControl maintains the control connection to an address until stop is called.
+// newExtra returns the sender of an additional connection.
+func (p *peer) newExtra() *peer {
+	return &peer{net: p.net, id: p.id, wake: make(chan struct{}, 1), client: p.newStreamClient()}
+}
+
+// startControl maintains the additional connections to an address until stop is called.
 func (p *peer) startControl(address string) (stop func()) {
-	c, done := p.control, make(chan struct{})
-	c.ctx, c.end = context.WithCancel(p.ctx)
-	c.mu.Lock()
-	c.address = address
-	c.mu.Unlock()
-	go func() {
-		defer close(done)
-		c.runControl()
-	}()
+	ctx, cancel := context.WithCancel(p.ctx)
+	var running sync.WaitGroup
+	for _, c := range []*peer{p.control, p.heartbeats} {
+		c.ctx = ctx
+		c.mu.Lock()
+		c.address = address
+		c.mu.Unlock()
+		running.Go(c.runControl)
+	}
 	return func() {
-		c.end()
-		<-done
+		cancel()
+		running.Wait()
 	}
 }
 

@@ -47,3 +47,35 @@ func controlOvertakes(t *testing.T, w *world) {
 		t.Error("a full data queue reported the peer as down")
 	}
 }
+
+func TestHeartbeatsOvertakeStalledControlPackets(t *testing.T) { both(t, heartbeatsOvertake) }
+
+func heartbeatsOvertake(t *testing.T, w *world) {
+	stalled, resume := make(chan struct{}), make(chan struct{})
+	defer close(resume)
+	w.configure = func(cfg *Config) {
+		deliver := cfg.Deliver
+		cfg.Deliver = func(from model.NodeID, packet []byte) {
+			if string(packet) == "stall" { // as when the reader runs a long step
+				stalled <- struct{}{}
+				<-resume
+			}
+			deliver(from, packet)
+		}
+	}
+	a, b, _ := w.pair(t)
+	sendUntil(t, a, b, "n2", "up")
+	a.net.SendHeartbeat("n2", [][]byte{[]byte("first")})
+	<-b.packets
+	for p := a.net.peer("n2"); !p.control.open.Load() || !p.heartbeats.open.Load(); {
+		runtime.Gosched()
+	}
+	a.net.Send("n2", [][]byte{[]byte("stall")})
+	a.net.SendControl("n2", [][]byte{[]byte("stall")}, false)
+	<-stalled
+	<-stalled
+	a.net.SendHeartbeat("n2", [][]byte{[]byte("heartbeat")})
+	if got := <-b.packets; string(got) != "heartbeat" {
+		t.Fatalf("got %q; want the heartbeat", got)
+	}
+}

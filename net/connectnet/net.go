@@ -2,8 +2,8 @@
 // upgraded at a node's one listener (see frames.go), or over Connect streams to a
 // peer that does not take those.
 //
-// It owns one long-lived connection per direction, and a second one for control
-// packets (see control.go): the sender dials. Each connection
+// It owns one long-lived connection per direction, and two more for control
+// packets and heartbeats (see control.go): the sender dials. Each connection
 // has a bounded send queue; what waits there goes out together, up to FrameBytes
 // at a time, a larger packet by itself. A full queue drops the
 // packet, and so does a peer that cannot be reached: whoever sends must be able
@@ -158,7 +158,7 @@ func (n *Net) SetPeer(p model.Node) {
 	q.ctx, q.end = context.WithCancel(n.ctx)
 	q.client = q.newStreamClient()
 	q.signs = &signs{peer: q, byAddress: map[string]string{}}
-	q.control = &peer{net: n, id: p.ID, wake: make(chan struct{}, 1), client: q.newStreamClient()}
+	q.control, q.heartbeats = q.newExtra(), q.newExtra()
 	n.peers[p.ID] = q
 	n.done.Go(q.run)
 }
@@ -235,9 +235,9 @@ type peer struct {
 
 	client *http.Client
 
-	signs   *signs      // nil in the sender of control packets
-	control *peer       // the sender of control packets; nil in that sender itself
-	open    atomic.Bool // of the sender of control packets: it is connected
+	signs               *signs      // nil in the senders of the additional connections
+	control, heartbeats *peer       // those senders; nil in themselves
+	open                atomic.Bool // of such a sender: it is connected
 
 	mu       sync.Mutex
 	address  string             // of the current attempt: primary or alternate

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -33,6 +34,7 @@ type placement struct {
 	reconciler       *reconcile.Reconciler // nil: disabled
 	tickAt, reportAt model.Mono
 	reporting        bool       // a report is in flight
+	reportedLeads    int        // in the last report
 	copyAt           model.Mono // when the copy rate allows the next read
 	capacity         diskspace.Capacity
 
@@ -100,17 +102,19 @@ func (p *placement) report() *call.NodeReport {
 	if compat.Active(s.Catalog()) >= compat.V5 {
 		r.CapacityBytes = p.capacity.Bytes()
 	}
+	r.Leads = slices.Grow(r.Leads, p.reportedLeads)
 	for _, m := range s.members {
 		if m.Leading() {
 			g := call.GroupReport{Group: m.id, Lagging: s.peers.missing(m)}
 			if part, ok := m.partition(); ok {
-				g.Bytes = part.TierStatus().LocalBytes
+				g.Bytes = part.Usage().LocalBytes
 			}
 			r.Leads = append(r.Leads, g)
 		} else if m.copying != nil && m.copying.movedBytes > 0 {
 			r.Copies = append(r.Copies, call.GroupReport{Group: m.id, Bytes: m.copying.movedBytes})
 		}
 	}
+	p.reportedLeads = len(r.Leads)
 	return r
 }
 

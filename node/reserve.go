@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/disk"
@@ -91,11 +93,23 @@ func (h *Host) diskSpace(free uint64) (ev core.DiskSpace, ok bool) {
 		h.makeReserve()
 	}
 	if free > 0 {
-		for _, st := range h.sortedStores() {
-			h.runStore(st)
-		}
+		h.retryStores()
 	}
 	return ev, true
+}
+
+// retryStores runs the stores that have queued work. It sorts only those, because there may be many idle ones.
+func (h *Host) retryStores() {
+	var waiting []*store
+	for _, st := range h.stores { // order: sorted below
+		if len(st.ops) > 0 || len(st.syncs) > 0 {
+			waiting = append(waiting, st)
+		}
+	}
+	slices.SortFunc(waiting, func(a, b *store) int { return cmp.Compare(a.group, b.group) })
+	for _, st := range waiting {
+		h.runStore(st)
+	}
 }
 
 // noSpace is what a write met: the shard hears of it before the next look at the

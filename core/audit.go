@@ -58,19 +58,22 @@ func (s *Shard) Audit() *AuditReport {
 }
 
 func (s *Shard) auditGroups(a *audit.Report) {
-	candidates, shares := 0, make([]*nodelimit.Share, len(s.members))
+	claims, candidates, shares := 0, 0, make([]*nodelimit.Share, len(s.members))
 	for i, m := range s.members {
 		a.Require("replicas are indexed and sorted", s.byGroup[m.id] == m && !m.gone && (i == 0 || s.members[i-1].id < m.id))
 		m.r.Audit(a)
+		a.Require("a leader that is not settled is awake", m.awake || !m.r.IsLeader() || m.r.Settled())
 		a.SetTimer(s.now.Mono, m.wakeAt)
 		m.machine.Audit(a)
 		if m.backup != nil {
 			m.backup.Audit(a)
 		}
+		claims += m.r.RecordedClaims()
 		candidates += audit.Count(m.runs)
 		shares[i] = &m.recent
 		a.Pending("copies and repairs", audit.Count(m.copying != nil, m.damage.running != nil, m.emptying))
 	}
+	a.Equal("claims", s.heartbeats.claims.Len(), claims)
 	a.Equal("indexed replicas", len(s.byGroup), len(s.members))
 	s.recent.Audit(a, shares)
 	a.Equal("queued campaigns", audit.Sum(s.elections.Waiting, func(m *member) int { return audit.Count(!m.gone) }),

@@ -110,7 +110,7 @@ func (ps *peerSet) skews() []time.Duration {
 }
 
 func (ps *peerSet) skew(p *peer) time.Duration {
-	return time.Duration(p.wall-ps.now.Wall) + ps.now.Mono.Sub(p.heard)
+	return time.Duration(p.wall-ps.now.Wall) + ps.now.Mono.Sub(p.liveness.HeardAt())
 }
 
 // compare finds the clocks that differ from the median, for the choice of leaders. It ignores pending steps,

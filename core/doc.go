@@ -22,9 +22,10 @@
 //  6. Equal events give equal effects, byte for byte.
 //
 // Parts of the shard own their state: peerSet (other nodes and the packets for them), journalState,
+// heartbeats (which nodes are live), leaders (their periodic work),
 // callTable (open requests), segmentReader (reads, scrub and repair), copier (replica copies),
 // tiering and placement. They share an env: the settings, and the time and effects of the step.
-// Parts that need nothing of the shard are in internal packages, such as link, stall, boots and nodelimit.
+// Parts that need nothing of the shard are in internal packages, such as liveness, link, stall, boots and nodelimit.
 //
 // Invariants kept here: a group's replica is created from the catalog once and
 // recorded in the journal before its first write; a packet is taken only from the

@@ -174,8 +174,10 @@ type (
 	Send struct {
 		To   model.NodeID
 		Data wire.Pieces
-		// Control packets, such as heartbeats, should not wait behind the others.
+		// Control packets, such as votes, should not wait behind the others.
 		Control bool
+		// Heartbeat marks the control packets that should not wait behind any others.
+		Heartbeat bool
 	}
 	// JournalAppend adds a record. Sequences count from 1 per boot, without
 	// gaps. Sync asks for JournalDone up to it; without it the record may wait

@@ -103,6 +103,7 @@ func (s *Shard) followMember(cat model.Catalog, m *member) bool {
 		return false
 	}
 	m.r.SetGroup(*g)
+	s.touch(m) // its claims and its duties as a leader may have changed
 	id, here := s.replicaHere(g)
 	switch {
 	case here && id == m.r.Self():

@@ -47,7 +47,7 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		s.sendHello(p, false)
 	} else {
 		p.toldStop = s.stopping
-		p.link.pingedAt = 0
+		s.heartbeats.confirm(p)
 	}
 	s.followHello(p, h)
 	if h.peers != s.peers.hash() && !p.warned && !p.later && s.founding == nil && h.founding == nil {

@@ -3,6 +3,7 @@ package core
 import (
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 )
@@ -22,6 +23,18 @@ type PeerHealth struct {
 	Up bool
 	// Lag is the number of committed entries that the peer lacks in the groups led by this node.
 	Lag uint64
+	// State is unknown, live, one_way, silent or closed. Failures counts how often it has ceased to be live.
+	State    string
+	Failures uint64
+}
+
+func (p *peer) describeLiveness(h PeerHealth) PeerHealth {
+	var state liveness.Peer
+	if p != nil {
+		state = p.liveness
+	}
+	h.State, h.Failures = state.State().String(), state.Failures()
+	return h
 }
 
 // GroupHealth describes one raft group.
@@ -57,7 +70,7 @@ func (s *Shard) Health() (h Health) {
 	catalog := s.Catalog()
 	if catalog == nil {
 		for _, p := range s.peers.all {
-			h.Peers = append(h.Peers, PeerHealth{ID: p.node.ID, Up: s.peers.isUp(p)})
+			h.Peers = append(h.Peers, p.describeLiveness(PeerHealth{ID: p.node.ID, Up: s.peers.isUp(p)}))
 		}
 		return h
 	}
@@ -77,7 +90,8 @@ func (s *Shard) Health() (h Health) {
 	}
 	for _, n := range catalog.Nodes() {
 		if n.ID != s.cfg.Self {
-			h.Peers = append(h.Peers, PeerHealth{n.ID, scan.disks[n.ID] != 0, scan.lag[n.ID]})
+			peer := PeerHealth{ID: n.ID, Up: scan.disks[n.ID] != 0, Lag: scan.lag[n.ID]}
+			h.Peers = append(h.Peers, s.peers.get(n.ID).describeLiveness(peer))
 		}
 	}
 	return h

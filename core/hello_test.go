@@ -16,15 +16,15 @@ func TestPeerIsGreetedAfterItsStreamWasLost(t *testing.T) {
 	r.run(5 * time.Second)
 	n := r.nodes["n7"]
 	p := n.s.peers.get("n6")
-	before := p.heard
-	r.until("a hello from n6", func() bool { return p.heard > before })
+	before := p.liveness.HeardAt()
+	r.until("a hello from n6", func() bool { return p.liveness.HeardAt() > before })
 
 	n.step(PeerDown{Peer: "n6"})
-	if !p.down {
+	if !p.isClosed() {
 		t.Fatal("the peer is not marked as down")
 	}
 	r.run(2 * helloInterval)
-	if p.down {
+	if p.isClosed() {
 		t.Error("the peer is still marked as down")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -36,17 +37,17 @@ func (n *rigNode) terms() (terms []uint64, leaders []model.NodeID) {
 	return terms, leaders
 }
 
-// Groups that nobody uses cost a heartbeat in an election timeout, keep their
+// Groups that nobody uses cost no raft message, keep their
 // leaders, and get others as fast as those in use when a node hangs.
 func TestIdleGroupsAreQuietAndFailOver(t *testing.T) {
-	const partitions, second = 100, 13 // heartbeat intervals
+	const partitions = 100
 	r := newRig(t, 3, Limits{})
 	r.startAll()
 	r.createTopic("orders", partitions, 3)
 	r.run(15 * time.Second) // leaders are where placement wants them
 	before, _ := r.nodes["n1"].terms()
-	if n, all := r.raftSent(10*time.Second), 10*second*4*partitions; n > all/10 {
-		t.Errorf("%d raft messages in ten seconds without load; a heartbeat and its answer each time are %d", n, all)
+	if n := r.raftSent(10 * time.Second); n > 0 {
+		t.Errorf("%d raft messages in ten seconds without load", n)
 	}
 	if after, _ := r.nodes["n1"].terms(); !slices.Equal(before, after) {
 		t.Errorf("idle groups went from terms %v to %v", before, after)
@@ -89,7 +90,13 @@ func TestALeaderThatIsNoneIsFoundOut(t *testing.T) {
 
 // At any age of a pause, followers keep a leader that is there, and an isolated leader steps down.
 func TestHeartbeatsBackOffWithoutElections(t *testing.T) {
+	t.Run("version 5", func(t *testing.T) { testPausesWithoutElections(t, compat.V5) })
+	t.Run("version 6", func(t *testing.T) { testPausesWithoutElections(t, compat.V6) })
+}
+
+func testPausesWithoutElections(t *testing.T, version compat.Version) {
 	r := newRig(t, 3, Limits{})
+	r.cfg.MaxVersion = version
 	r.startAll()
 	r.createTopic("orders", 20, 3)
 	r.run(15 * time.Second)

@@ -39,10 +39,9 @@ const (
 // journalState is the shard's view of its journal.
 type journalState struct {
 	*env
-	space    *diskspace.Budget
-	upgrade  *upgrade.State
-	overload *stall.Overload
-	disk     stall.Disk
+	space   *diskspace.Budget
+	upgrade *upgrade.State
+	disk    stall.Disk
 
 	sequence   uint64 // of the last record appended, counted from this start
 	base       uint64 // of the last record found at this start, counted over all
@@ -125,11 +124,10 @@ func (j *journalState) done(upto uint64) {
 		panic(fmt.Sprintf("journal says record %d is durable; %d were written", upto, j.sequence))
 	}
 	j.durable = max(j.durable, j.base+upto)
-	j.overload.ObserveDelay(j.now.Mono, j.disk.Stalled())
 	if j.disk.Hangs {
 		j.info("the disk has recovered")
 	}
-	j.disk.Progress()
+	bulkBefore := j.bulkBytes
 	var thens []func()
 	for len(j.queue) > 0 && j.queue[0].sequence <= upto {
 		q := takeNext(&j.queue, false)
@@ -142,6 +140,7 @@ func (j *journalState) done(upto uint64) {
 			thens = append(thens, q.then)
 		}
 	}
+	j.disk.Progress(j.now.Mono, j.bulkBytes < bulkBefore)
 	for _, then := range thens {
 		then()
 	}
@@ -160,7 +159,7 @@ func (j *journalState) tick() {
 }
 
 func (j *journalState) lookAtDisk() {
-	if j.disk.Look(j.now.Mono, j.base+j.synced, j.durable, j.overload.Active(j.now.Mono)) {
+	if j.disk.Look(j.now.Mono, j.base+j.synced, j.durable) {
 		j.cfg.Probe.Hit(probe.DiskHangs)
 		j.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
 			"check the system log for disk errors, and stop this node if the disk does not recover", j.disk.Stalled())

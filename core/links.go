@@ -1,8 +1,6 @@
 package core
 
 import (
-	"time"
-
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -48,10 +46,8 @@ type peerLink struct {
 	sender   pieces.Sender
 	receiver pieces.Receiver
 
-	pingedAt  model.Mono // of the oldest unanswered hello sent by responsive; 0: none
-	pingAgain model.Mono
-	statusAt  model.Mono // when the peer's status was last taken from a header
-	stopMark  link.Mark  // taken when this node began to stop
+	statusAt model.Mono // when the peer's status was last taken from a header
+	stopMark link.Mark  // taken when this node began to stop
 }
 
 // raftLane keeps appends without entries behind those with entries, or the follower would reject them.
@@ -147,24 +143,4 @@ func (ps *peerSet) linkRoom(m *member, size int) *model.Error {
 func (ps *peerSet) linkThrottled(to model.NodeID) *model.Error {
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 		"node %s sends data faster than node %s receives it; retry later", ps.cfg.Self, to)
-}
-
-// observePacket is called before a packet counts as contact with its sender.
-func (s *Shard) observePacket(p *peer, bytes int) {
-	s.overload.CountTraffic(s.now.Mono, bytes)
-	if expected := s.beatAt != model.Never && p.beaten == s.beats; expected && s.peers.isUp(p) {
-		s.overload.ObserveDelay(s.now.Mono, s.now.Mono.Sub(p.heard)-s.cfg.Timing.Heartbeat)
-	}
-}
-
-// grace returns how much longer than the election timeout a node may be silent.
-func (ps *peerSet) grace(node model.NodeID) time.Duration {
-	grace := ps.overload.Grace(ps.now.Mono)
-	if grace == 0 {
-		return 0
-	}
-	if p := ps.get(node); p == nil || p.down {
-		return 0
-	}
-	return grace
 }

@@ -56,6 +56,7 @@ type member struct {
 	recent   nodelimit.Share
 	lastAck  appendAck
 	dirty    bool
+	awake    bool // it is in leaders.awake
 	runs     bool // for leader, but its turn to campaign has not come
 	gone     bool
 
@@ -155,13 +156,14 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe, InTransit: m.inTransit, Grace: s.peers.grace, BacksOff: m.backsOff,
+		Probe: s.cfg.Probe, InTransit: m.inTransit, Liveness: &s.heartbeats, BacksOff: m.backsOff,
 		TransferLeadership: m.transferLeadership},
 		l, m.machine, raftServices{m}, m)
 	if err != nil {
 		return err
 	}
 	m.r = r
+	s.beatAt = min(s.beatAt, s.now.Mono.Add(t.Heartbeat))
 	s.byGroup[m.id] = m
 	at, _ := slices.BinarySearchFunc(s.members, m.id, compareMember)
 	s.members = slices.Insert(s.members, at, m)
@@ -220,6 +222,7 @@ func (s *Shard) endMembers(list []*member) {
 	for i, m := range list {
 		ids[i] = m.id
 		m.r.Stop()
+		m.r.RemoveClaims(&s.heartbeats.claims)
 		m.gone = true
 		m.publishBounds()
 		s.recent.Remove(&m.recent)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -256,6 +257,7 @@ func (s *Shard) meetNode(n model.Node) {
 		if p.inc.Disk != n.Disk && p.inc.Disk == p.registered {
 			// The folder known here is no more: get to know the one that is.
 			p.inc = model.Incarnation{}
+			s.heartbeats.update(p, (*liveness.Peer).Restart)
 			s.helloAt = s.now.Mono
 		}
 		p.registered = n.Disk
@@ -309,7 +311,7 @@ const strangerFor = time.Minute
 // forgetStrangers makes room for others: nodes that were removed are strangers, too.
 func (s *Shard) forgetStrangers() {
 	s.peers.all = slices.DeleteFunc(s.peers.all, func(p *peer) bool {
-		if !p.later || p.known && s.now.Mono.Sub(p.heard) < strangerFor || s.inCatalog(p.node.ID) {
+		if !p.later || p.liveness.HeardWithin(s.now.Mono, strangerFor) || s.inCatalog(p.node.ID) {
 			return false
 		}
 		s.calls.forgetAsks(p.node.ID)

@@ -133,14 +133,14 @@ func TestAFlippedBitDropsAPacket(t *testing.T) {
 	n := r.nodes["n1"]
 	body := slices.MaxFunc(bodies, func(a, b []byte) int { return len(a) - len(b) })
 	whole := r.from(body)
-	before, heard, flips := n.s.JournalEnd(), n.s.peers.get("n2").heard, uint64(0)
+	before, heard, flips := n.s.JournalEnd(), n.s.peers.get("n2").liveness.HeardAt(), uint64(0)
 	r.now = r.now.Add(time.Nanosecond)
 	for at := range 8 * len(whole) {
 		data := slices.Clone(whole)
 		data[at/8] ^= 1 << (at % 8)
 		n.step(Packet{From: "n2", Data: data})
 		flips++
-		if n.s.peers.get("n2").heard != heard || n.s.JournalEnd() != before {
+		if n.s.peers.get("n2").liveness.HeardAt() != heard || n.s.JournalEnd() != before {
 			t.Fatalf("bit %d flipped: the packet was taken", at)
 		}
 	}
@@ -148,7 +148,7 @@ func TestAFlippedBitDropsAPacket(t *testing.T) {
 		t.Fatalf("%d of %d were counted", n.s.Load().PacketsDamaged, flips)
 	}
 	n.step(Packet{From: "n2", Data: whole})
-	if n.s.peers.get("n2").heard == heard {
+	if n.s.peers.get("n2").liveness.HeardAt() == heard {
 		t.Fatal("the packet as it was sent was not taken")
 	}
 }
@@ -259,10 +259,10 @@ func TestFormerLivesAreFenced(t *testing.T) {
 	if n1.s.peers.get("n2").inc.Boot <= old.Boot {
 		t.Fatal("n1 does not know n2's new life")
 	}
-	heard := n1.s.peers.get("n2").heard
+	heard := n1.s.peers.get("n2").liveness.HeardAt()
 	r.now = r.now.Add(time.Millisecond)
 	n1.step(Packet{From: "n2", Data: former})
-	if n1.s.peers.get("n2").heard != heard {
+	if n1.s.peers.get("n2").liveness.HeardAt() != heard {
 		t.Fatal("a packet of the former life was taken")
 	}
 	// A packet for n1's former life is answered by a hello, and nothing of it done.
@@ -368,7 +368,8 @@ func TestWallTrusted(t *testing.T) {
 		r.nodes["n1"].start()
 		s := r.nodes["n1"].s
 		for i, p := range s.peers.all {
-			p.known, p.heard, p.wall = true, s.now.Mono, s.now.Wall+model.Wall(c.skews[i])
+			s.heartbeats.heard(p)
+			p.wall = s.now.Wall + model.Wall(c.skews[i])
 		}
 		if s.clock.trusted() != c.want {
 			t.Errorf("skews %v: trusted is not %v", c.skews, c.want)
@@ -383,7 +384,8 @@ func TestAJumpOfOnesOwnClockShowsAtOnce(t *testing.T) {
 	r.nodes["n1"].start()
 	s := r.nodes["n1"].s
 	for _, p := range s.peers.all {
-		p.known, p.heard, p.wall = true, s.now.Mono, s.now.Wall
+		s.heartbeats.heard(p)
+		p.wall = s.now.Wall
 	}
 	s.now.Mono, s.now.Wall = s.now.Mono.Add(reachableFor/2), s.now.Wall+model.Wall(reachableFor/2)
 	if !s.clock.trusted() {

@@ -3,28 +3,48 @@ package core
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file answers whether a peer is up, and what it is fit for. The limits on silence differ on purpose:
+// This file answers whether a peer is up, and what it is fit for. All answers come from its liveness.Peer.
 //
-//	question        limit                       a wrong "down" costs
-//	silent          the election timeout        heartbeats and timers for each group
-//	responsive      the same, after a ping      a transfer that starts again
-//	answersQuickly  half of blockedAfter        a blocked partition waits longer
-//	there           the caller's                a membership change waits
-//	isUp            reachableFor                a risk in the status, and no leadership or reads for the peer
-//	probe           silenceLimit                the peer's replicas are placed elsewhere
-//	acceptsCalls    none                        a client's request fails
+// Leaders, followers, transfers and the choice of a node for a request need it to be live. Reports and placement are
+// more patient, because a wrong "down" raises an alert or moves data: they ask how long ago it was heard.
 
-// reachable reports whether a peer was heard recently, even if its connection has broken since.
-func (ps *peerSet) reachable(p *peer) bool {
-	return p.known && ps.now.Mono.Sub(p.heard) < reachableFor
+// isLive reports whether packets get to a peer and back. p may be nil.
+func (p *peer) isLive() bool { return p != nil && p.liveness.State() == liveness.Live }
+
+// isClosed reports whether a connection to a peer has ended, and nothing was heard since.
+func (p *peer) isClosed() bool { return p.liveness.State() == liveness.Closed }
+
+// supports reports whether another node is live with the data directory that holds a replica.
+func (ps *peerSet) supports(r model.Replica) bool {
+	p := ps.get(r.Node)
+	return p.isLive() && p.inc.Disk == r.Disk
 }
 
+// responsive is isLive for a peer that may share no group with this node, and then is watched only on demand.
+func (ps *peerSet) responsive(p *peer) bool {
+	if p == nil {
+		return false
+	}
+	p.liveness.Ask(ps.now.Mono, ps.heartbeats.timing())
+	return p.isLive() && ps.reachable(p)
+}
+
+// isLate reports whether this node or a peer is behind with its work.
+func (ps *peerSet) isLate(n model.NodeID) bool {
+	p := ps.get(n)
+	return p != nil && p.liveness.Late(ps.now.Mono, ps.heartbeats.timing())
+}
+
+// reachable reports whether a peer was heard recently, even if its connection has broken since.
+func (ps *peerSet) reachable(p *peer) bool { return p.liveness.HeardWithin(ps.now.Mono, reachableFor) }
+
 // isUp reports whether a peer is reachable and connected. p may be nil.
-func (ps *peerSet) isUp(p *peer) bool { return p != nil && !p.down && ps.reachable(p) }
+func (ps *peerSet) isUp(p *peer) bool { return p != nil && !p.isClosed() && ps.reachable(p) }
 
 // replicaIsUp reports whether another node is up with the data directory that holds a replica.
 func (ps *peerSet) replicaIsUp(r model.Replica) bool {
@@ -32,9 +52,9 @@ func (ps *peerSet) replicaIsUp(r model.Replica) bool {
 	return ps.isUp(p) && p.inc.Disk == r.Disk
 }
 
-// canLead reports whether a replica on another node is up and stays so.
+// canLead reports whether a replica on another node is live and stays so.
 func (ps *peerSet) canLead(r model.Replica) bool {
-	return ps.replicaIsUp(r) && !ps.isStopping(r.Node)
+	return ps.supports(r) && !ps.isStopping(r.Node)
 }
 
 // hasSuccessor reports whether another node could lead a group.
@@ -50,41 +70,15 @@ func (ps *peerSet) isStopping(n model.NodeID) bool {
 
 // acceptsCalls reports whether requests may go to a peer. Silence does not count, because requests have timeouts.
 // p may be nil.
-func (p *peer) acceptsCalls() bool { return p != nil && p.inc.Boot != 0 && !p.down && !p.stopping }
-
-// answersQuickly reports whether a replica on another node could vote before a blocked leader campaigns again.
-func (ps *peerSet) answersQuickly(r model.Replica) bool {
-	p := ps.get(r.Node)
-	return p != nil && !p.down && p.inc.Disk == r.Disk && ps.now.Mono.Sub(p.heard) < blockedAfter/2
-}
-
-// silent reports whether a peer has sent nothing for an election timeout.
-func (ps *peerSet) silent(p *peer, now model.Mono) bool {
-	return now.Sub(p.heard) >= ps.cfg.Timing.Election
-}
-
-// responsive reports whether a peer answers on the control lane within the election timeout. It
-// sends the hellos that find this out, so a silent peer is noticed by repeated calls.
-func (ps *peerSet) responsive(p *peer) bool {
-	if !ps.isUp(p) {
-		return false
-	}
-	l, now := &p.link, ps.now.Mono
-	if now >= l.pingAgain {
-		l.pingAgain = now.Add(ps.cfg.Timing.Election / 2)
-		if l.pingedAt == 0 {
-			l.pingedAt = now
-		}
-		ps.local.sendHello(p, true)
-	}
-	return l.pingedAt == 0 || now.Sub(l.pingedAt) < ps.cfg.Timing.Election+ps.grace(p.node.ID)
+func (p *peer) acceptsCalls() bool {
+	return p != nil && p.inc.Boot != 0 && !p.isClosed() && !p.stopping
 }
 
 // there says of replicas whether their nodes were heard since a moment, with their folders.
 func (ps *peerSet) there(since model.Mono) func(model.Replica) bool {
 	return func(r model.Replica) bool {
 		p := ps.get(r.Node)
-		return r.Node == ps.cfg.Self || p != nil && p.known && p.inc.Disk == r.Disk && p.heard > since
+		return r.Node == ps.cfg.Self || p != nil && p.inc.Disk == r.Disk && p.liveness.HeardAt() > since
 	}
 }
 
@@ -94,7 +88,7 @@ func (ps *peerSet) mostAreThere(m *member) bool {
 	g := m.r.Group()
 	return g.GoesOnWithout(0, func(r model.Replica) bool {
 		p := ps.get(r.Node)
-		return p == nil || !p.down
+		return p == nil || !p.isClosed()
 	})
 }
 
@@ -105,13 +99,13 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	if peer == nil {
 		return n.ID == s.cfg.Self, s.diskLow
 	}
-	heard, limit := peer.heard, max(silenceLimit, 4*s.cfg.Timing.Election)
+	heard, limit := peer.liveness.HeardAt(), max(silenceLimit, 4*s.cfg.Timing.Election)
 	if n.Health == model.NodeUp {
 		heard = max(heard, s.Replica(model.MetaGroup).LeadsSince()) // a new leader has to listen first
-	} else if !peer.known {
+	} else if heard == 0 {
 		return false, false
 	}
-	return !peer.down && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
+	return !peer.isClosed() && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
 }
 
 // lowDisk says that a node's disk is nearly full, as far as is known here.

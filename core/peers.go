@@ -15,8 +15,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
-	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -33,15 +33,12 @@ type peer struct {
 	cluster    uint64            // that it is part of, as it said then; 0: none
 	backs      uint64            // the cluster it would found, as it said then
 	since      model.Mono        // first packet of the incarnation above
-	heard      model.Mono        // last packet
-	known      bool              // heard is set
 	registered model.DiskID      // its folder as the catalog names it
 	listed     string            // its address in the catalog
 	advertised string            // its address in its last hello
 	relisted   bool              // listed is more recent than node.Address
 	later      bool              // not configured: it joined
 	joinAt     model.Mono        // meta is not asked again to let it join before
-	down       bool              // its stream was lost and nothing was heard since
 	toldAt     model.Mono        // it is not told again before that its folder is an old copy
 	seen       [lanes]window     // ids of requests taken from this incarnation
 	warned     bool              // its configuration was complained of
@@ -53,11 +50,10 @@ type peer struct {
 	wall       model.Wall        // its wall clock when last heard
 	wrongClock bool              // see wallClock.compare
 	tells      [lanes]link.Notices
-	beaten     uint64 // the last of this node's beats that it hears of
-	watched    bool   // followers here have no timer for its silence; see electionDeadline
 
-	link  peerLink
-	reads readWindow
+	liveness liveness.Peer
+	link     peerLink
+	reads    readWindow
 
 	addedAt model.Mono // 0 if it is configured
 	sign    peerSign
@@ -78,9 +74,8 @@ type peerSet struct {
 	*env
 	local interface {
 		header(to model.Incarnation) header
-		sendHello(p *peer, answer bool)
 	}
-	overload *stall.Overload
+	heartbeats *heartbeats
 
 	all     []*peer    // by name
 	tellAt  model.Mono // when appends that wait are looked at
@@ -110,6 +105,10 @@ const (
 	itemPiece    uint8 = 9 // from cluster version 5, like the later ones
 	itemPieceAck uint8 = 10
 	itemLost     uint8 = 11 // the receiver's data directory was declared lost
+
+	itemHeartbeat uint8 = 12 // from cluster version 6, like the later ones
+	itemFollowed  uint8 = 13 // the receiver's claims that the sender follows
+	itemReleased  uint8 = 14 // those of them that have ended
 )
 
 // header precedes a packet's items; a checksum follows them.
@@ -230,7 +229,6 @@ func (ps *peerSet) sendPacket(p *peer, on lane) {
 	}
 	if on == dataLane {
 		p.link.backlog.Add(out.Len())
-		ps.overload.CountTraffic(ps.now.Mono, out.Len())
 	}
 	ps.emit(Send{To: p.node.ID, Data: link.Seal(out), Control: on == controlLane})
 	*out = wire.Codec{}
@@ -311,10 +309,10 @@ func (s *Shard) hello() {
 		s.followListed(p)
 		// One whose stream was lost may have nothing to say by itself, and is
 		// passed over by the gateway until it is heard.
-		known := p.inc.Boot != 0 && !p.down
+		known := p.inc.Boot != 0 && !p.isClosed()
 		due, next := !known && (!p.later || p.node.Address != "") || lost, helloInterval
 		if known && !lost {
-			due, next = s.now.Mono.Sub(p.heard) >= reachableFor/2, reachableFor/4
+			due, next = !p.liveness.HeardWithin(s.now.Mono, reachableFor/2), reachableFor/4
 			due = due || p.versions.Prepared < s.upgrade.Advertisement().Prepared
 			due = due || s.fitness.unfit || s.unfit(p.node.ID) // hellos can be lost or reordered
 		}
@@ -342,16 +340,26 @@ func (s *Shard) sendHello(p *peer, answer bool) { s.sendHelloWith(p, answer, nil
 
 func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 	c := wire.NewSplit()
+	head := s.helloHeader()
+	head.Code(&c)
+	s.putHello(&c, p, answer, join)
+	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
+}
+
+func (s *Shard) helloHeader() header {
 	head := s.header(model.Incarnation{})
 	head.version = compat.V1 // every release reads hellos
-	head.Code(&c)
-	item(&c, itemHello)
+	return head
+}
+
+func (s *Shard) putHello(c *wire.Codec, p *peer, answer bool, join *model.Group) {
+	item(c, itemHello)
 	h := hello{answer: answer, peers: s.peers.hash(), address: s.selfNode().Address, backs: s.backs,
 		founding: s.founding, join: join, versions: s.upgrade.Advertisement()}
 	h.versions.NoStore = s.fitness.noStore
 	if join != nil {
 		h.version = s.meta.Catalog().Version()
-	} else if s.placement.active() && p.cluster == s.founding.Cluster && !p.down {
+	} else if s.placement.active() && p.cluster == s.founding.Cluster && !p.isClosed() {
 		// A member reads only the cluster's id and version. All pairs of nodes exchange hellos, so
 		// listing the founders would make each node's traffic quadratic. No receiver can adopt
 		// the shortened founding, because it names only the sender. A peer whose connection broke may
@@ -359,8 +367,7 @@ func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
 		h.founding = new(*s.founding)
 		h.founding.Nodes = []model.Node{s.selfNode()}
 	}
-	h.Code(&c)
-	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
+	h.Code(c)
 }
 
 // hash is of the configured names: nodes that disagree must not found together.
@@ -419,9 +426,8 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		return
 	}
 	s.remember(&h)
-	s.observePacket(p, len(body))
 	delayed := p.link.delay.Observe(s.now.Mono, h.wall)
-	p.heard, p.known, p.down = s.now.Mono, true, false
+	s.heartbeats.heard(p)
 	if !s.peers.outdatedStatus(p, &h) {
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
 		p.room = cmp.Or(h.room, p.room) // a hello states none
@@ -489,7 +495,8 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	}
 	p.inc, p.since, p.empty, p.cluster, p.backs, p.seen = inc, s.now.Mono, false, 0, 0, [lanes]window{}
 	p.tells = [lanes]link.Notices{}
-	p.link.statusAt, p.link.pingedAt, p.room = 0, 0, 0
+	p.link.statusAt, p.room = 0, 0
+	s.heartbeats.update(p, (*liveness.Peer).Restart)
 	p.link.delay = link.Delay{}
 	p.link.sender = pieces.Sender{}
 	p.link.receiver = pieces.Receiver{}
@@ -540,6 +547,21 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		if wire.Uint(c, &version); c.Err == nil {
 			s.toldRemoved(p, version)
 		}
+	case itemHeartbeat:
+		var beat liveness.Heartbeat
+		if beat.Code(c); c.Err == nil {
+			s.heartbeats.receive(p, beat)
+		}
+	case itemFollowed:
+		var followed []liveness.Claim
+		if liveness.CodeClaims(c, &followed); c.Err == nil {
+			s.heartbeats.compare(p, followed)
+		}
+	case itemReleased:
+		var released []liveness.Claim
+		if liveness.CodeClaims(c, &released); c.Err == nil {
+			s.heartbeats.release(p, released)
+		}
 	case itemLost:
 		s.refused = fmt.Sprintf("%s, as node %s says", LostCause, p.node.ID)
 	default:
@@ -560,7 +582,7 @@ func (s *Shard) takeRaft(p *peer, g model.GroupID, m replica.Message) {
 
 func (s *Shard) peerDown(n model.NodeID) {
 	if p := s.peers.get(n); p != nil {
-		p.down = true
+		s.heartbeats.update(p, (*liveness.Peer).Close)
 		p.link.Reset()
 		s.helloAt = min(s.helloAt, s.now.Mono.Add(helloInterval))
 	}
@@ -595,16 +617,6 @@ func (ps *peerSet) request(p *peer, ask uint64, g model.GroupID, req call.Reques
 		wire.Uint(c, &g)
 		c.Bytes(&body)
 	}
-}
-
-// leaderHeard is when the node that leads a group was heard last; 0: nobody knows.
-func (ps *peerSet) leaderHeard(m *member) model.Mono {
-	if n, ok := m.r.LeaderNode(); ok {
-		if p := ps.get(n); p != nil {
-			return p.heard
-		}
-	}
-	return 0
 }
 
 // add makes room for a node that was not configured here. Its address is not

@@ -54,7 +54,7 @@ func (h gateHost) Contact(n model.NodeID) call.Contact {
 		return call.Contact{Node: n}
 	}
 	c := call.Contact{Node: n, Address: p.node.Address}
-	isHeard := p.known && s.now.Mono.Sub(p.heard) < recovery.Silence
+	isHeard := p.liveness.HeardWithin(s.now.Mono, recovery.Silence)
 	isForeign := p.cluster != 0 && s.founding != nil && p.cluster != s.founding.Cluster
 	switch {
 	case isHeard && isForeign:

@@ -61,13 +61,12 @@ type Shard struct {
 	dirtied []*member // where dirty begins again
 	alarms  alarms
 	// heard: whatever arrived until then has been taken up. Groups' clocks run by it.
-	heard     model.Mono
-	elections nodelimit.Campaigns[*member]
-	beatAt    model.Mono
-	silenceAt model.Mono // when a watched peer may have become silent
-	beats     uint64     // intervals that have passed
-	late      uint64     // of them, how many in one go
-	handOvers int        // to preferred leaders, in this beat
+	heard      model.Mono
+	elections  nodelimit.Campaigns[*member]
+	beatAt     model.Mono // Never until the node is in a cluster
+	leaders    leaders
+	heartbeats heartbeats
+	handOvers  int // to preferred leaders, in this beat
 
 	peers   peerSet
 	in      wire.Codec // the packet being read; kept for its room
@@ -88,7 +87,6 @@ type Shard struct {
 
 	placement placement
 	clock     wallClock
-	overload  stall.Overload
 
 	lives   boots.Lives
 	livesAt model.Mono // when they go to the journal
@@ -140,14 +138,14 @@ type answer struct {
 func New(cfg Config) *Shard {
 	cfg = cfg.WithDefaults()
 	s := &Shard{env: env{cfg: cfg}, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never,
-		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never, silenceAt: model.Never,
+		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never,
 		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
 	e := &s.env
 	s.clock.env, s.clock.peers = e, &s.peers
-	bulkBytes := min(cfg.Limits.InflightBytes, cfg.Limits.AppendWindowBytes/2) // what one partition can have in flight
-	s.overload = stall.Overload{WindowBytes: bulkBytes, Tolerance: cfg.Timing.Election / 4}
-	s.peers = peerSet{env: e, local: s, overload: &s.overload, tellAt: model.Never}
-	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade, overload: &s.overload,
+	s.peers = peerSet{env: e, local: s, heartbeats: &s.heartbeats, tellAt: model.Never}
+	s.heartbeats = heartbeats{env: e, s: s, checkAt: model.Never}
+	s.leaders.s = s
+	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade,
 		markAt: model.Never, disk: stall.Disk{At: model.Never}}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
@@ -196,7 +194,6 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.start(&ev.Recovered)
 	case Tick:
 		s.heard = now.Mono.Add(-ev.Behind)
-		s.overload.ObserveDelay(s.now.Mono, ev.Behind)
 	case Packet:
 		s.packet(ev.From, ev.Data)
 	case VerifiedPacket:
@@ -269,6 +266,8 @@ func (s *Shard) settle() {
 				continue
 			}
 			m.r.Drain()
+			m.r.UpdateClaims(&s.heartbeats.claims)
+			s.leaders.wake(m)
 			m.settleReset()
 			if s.stopping {
 				s.bequeath(m)
@@ -338,11 +337,13 @@ func (s *Shard) catalogMoved() bool {
 // tick carries out everything whose moment has come.
 func (s *Shard) tick() {
 	now := s.now.Mono
+	if due := min(s.beatAt, s.heartbeats.checkAt); s.heard >= due {
+		s.heartbeats.check(due)
+	}
 	if s.heard >= s.beatAt {
 		s.beat()
-	}
-	if s.heard >= s.silenceAt {
-		s.checkSilence()
+	} else if s.beatAt != model.Never && s.heartbeats.isOverdue() {
+		s.heartbeats.send()
 	}
 	for len(s.alarms) > 0 && s.alarms[0].at <= s.heard {
 		a := heap.Pop(&s.alarms).(alarm)
@@ -351,7 +352,7 @@ func (s *Shard) tick() {
 			continue
 		}
 		m.alarm = model.Never
-		if m.r.Tick(s.heard, s.peers.leaderHeard(m)) && !m.runs {
+		if m.r.Tick(s.heard, s.heartbeats.leaderHeard(m)) && !m.runs {
 			m.runs, s.elections.Waiting = true, append(s.elections.Waiting, m)
 		}
 		s.giveUpStranded(m)
@@ -394,39 +395,15 @@ func (s *Shard) tick() {
 	s.gate.Tick()
 }
 
-// beat ticks leaders. All of a node's groups beat together, so that heartbeats
-// to one peer share a packet. A node that is late beats once for all the intervals that
+// beat sends the node's heartbeats and ticks its leaders. A node that is late beats once for all the intervals that
 // have passed, and again only when it has read what was answered.
 func (s *Shard) beat() {
-	s.overload.ObserveDelay(s.now.Mono, s.now.Mono.Sub(s.beatAt))
-	s.late = 1 + uint64(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
-	s.beatAt = model.Never
-	s.beats += s.late
+	intervals := 1 + int(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
+	s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
 	s.handOvers = 0
+	s.heartbeats.send()
 	s.clock.compare()
-	for _, m := range s.members {
-		if !m.r.IsLeader() {
-			continue
-		}
-		s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
-		if s.beatsNow(m) {
-			m.r.Beat()
-		} else if !s.hasTurn(m) {
-			continue
-		}
-		if s.journal.disk.Hangs {
-			s.yield(m)
-			continue
-		}
-		s.balance(m)
-		s.snapshotLowFollowers(m)
-		s.carry(m)
-		s.finalizeUpgrade(m)
-		if s.cfg.Choice.Rare(choice.HandOver) {
-			s.handOver(m)
-		}
-		s.stepDownIfBlocked(m)
-	}
+	s.leaders.beat(intervals)
 }
 
 // handOver hands leadership to any replica.
@@ -446,12 +423,15 @@ const maxHandOvers = 8
 // balance hands leadership to the replica that placement prefers, once that is
 // caught up and nothing is under way here.
 func (s *Shard) balance(m *member) {
-	if s.overload.Active(s.now.Mono) && !s.diskLow {
+	preferred, after := s.preferred(m)
+	if preferred == m.r.Self() {
 		return
 	}
-	preferred, after := s.preferred(m)
-	if s.handOvers < maxHandOvers && m.r.Leading() && preferred != m.r.Self() &&
-		s.now.Mono.Sub(max(m.r.LeadsSince(), m.balanced)) >= after {
+	// A transfer between nodes that are behind with their work would only add to it.
+	if node, _ := m.r.NodeOf(uint64(preferred)); s.peers.isLate(node) && !s.diskLow {
+		return
+	}
+	if s.handOvers < maxHandOvers && m.r.Leading() && s.now.Mono.Sub(max(m.r.LeadsSince(), m.balanced)) >= after {
 		m.balanced = s.now.Mono
 		if m.r.TransferTo(preferred) {
 			s.handOvers++
@@ -470,10 +450,7 @@ func (s *Shard) plan(m *member) {
 	if m.gone {
 		return
 	}
-	if s.beatAt == model.Never && m.r.IsLeader() {
-		s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
-	}
-	at := min(s.electionDeadline(m), m.wakeAt)
+	at := min(s.heartbeats.electionDeadline(m), m.wakeAt)
 	if m.copying != nil {
 		at = min(at, m.copying.retryAt)
 	}
@@ -487,7 +464,7 @@ func (s *Shard) plan(m *member) {
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
 	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.next(),
-		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.silenceAt,
+		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.heartbeats.checkAt,
 		s.kafkaLeaders.Next(), s.watchServer.Next(), s.recovery.Next())
 	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
 		heap.Pop(&s.alarms) // overtaken by a later plan

@@ -175,7 +175,7 @@ func (s *Shard) stepDownIfBlocked(m *member) {
 		return
 	}
 	g := m.r.Group()
-	electsOther := g.GoesOnWithout(0, s.peers.answersQuickly)
+	electsOther := g.GoesOnWithout(0, s.peers.supports)
 	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
 	if electsOther && slices.ContainsFunc(g.Replicas, lowFollower) {
 		// With five replicas, the successor can be blocked too, and must not hand the group back.

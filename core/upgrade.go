@@ -51,6 +51,9 @@ func (s *Shard) finalizeUpgrade(m *member) {
 func (s *Shard) useVersion(v compat.Version) bool {
 	if v > s.upgrade.Directory().InUse {
 		s.peers.flush() // unfinished packets have the older header
+		for _, m := range s.members {
+			s.leaders.wake(m) // from version 6, it is not settled until its followers confirm the commit index
+		}
 	}
 	return s.upgrade.Use(v)
 }
@@ -116,10 +119,11 @@ func (h gateHost) Ping(n model.NodeID, since model.Mono) bool {
 	if p == nil {
 		return n == h.s.cfg.Self
 	}
-	if p.heard <= since {
+	isHeard := p.liveness.HeardAt() > since
+	if !isHeard {
 		h.s.sendHello(p, true)
 	}
-	return p.heard > since
+	return isHeard
 }
 
 // PrepareUpgrade starts an upgrade for the gateway.

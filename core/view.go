@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -272,6 +273,12 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemLost:
 			v.CallVersion = max(v.CallVersion, compat.V5)
+		case itemHeartbeat:
+			(&liveness.Heartbeat{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V6)
+		case itemFollowed, itemReleased:
+			liveness.CodeClaims(c, new([]liveness.Claim))
+			v.CallVersion = max(v.CallVersion, compat.V6)
 		case itemSetBack:
 			(&boots.Life{}).Code(c)
 		default:
@@ -296,11 +303,9 @@ func skipError(c *wire.Codec) {
 	call.CodeError(c, &err)
 }
 
-// MayDelayFailover reports whether the node could wait longer than usual for a silent peer, because
-// it is overloaded or has recently exchanged bulk traffic.
-func (s *Shard) MayDelayFailover() bool {
-	return s.overload.Active(s.now.Mono) || s.overload.Busy(s.now.Mono)
-}
+// MayDelayFailover reports whether the node would wait longer than usual for its disk, because that has lately
+// been slow with bulk data.
+func (s *Shard) MayDelayFailover() bool { return s.journal.disk.Saturated(s.now.Mono) }
 
 // ClusterID returns the id of this node's cluster, or false if the node has not
 // created or joined one yet. The id never changes afterwards.

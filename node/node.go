@@ -69,9 +69,16 @@ type Env interface {
 	Fatal(err error)
 }
 
-// ControlSender is an Env whose network lets control packets, such as heartbeats, overtake data.
+// ControlSender is an Env whose network lets control packets, such as votes, overtake data.
 type ControlSender interface {
 	SendControl(to model.NodeID, packet [][]byte)
+}
+
+// HeartbeatSender is an Env that keeps a busy node from looking dead.
+type HeartbeatSender interface {
+	// SendHeartbeat sends a packet at once, ahead of all others.
+	SendHeartbeat(to model.NodeID, packet [][]byte)
+	RepeatHeartbeats(e core.RepeatHeartbeats)
 }
 
 // Config is what opening a data folder takes.
@@ -223,10 +230,10 @@ func (h *Host) effect(e core.Effect) {
 	case core.Wake:
 		h.env.Wake(e.At)
 	case core.Send:
-		if env, ok := h.env.(ControlSender); ok && e.Control {
-			env.SendControl(e.To, e.Data)
-		} else {
-			h.env.Send(e.To, e.Data)
+		h.send(e)
+	case core.RepeatHeartbeats:
+		if env, ok := h.env.(HeartbeatSender); ok {
+			env.RepeatHeartbeats(e)
 		}
 	case core.Reply:
 		h.env.Reply(e.ID, e.Result, e.Err)
@@ -266,6 +273,16 @@ func (h *Host) effect(e core.Effect) {
 		h.logNote(e)
 	default:
 		panic("an effect of the core has no host")
+	}
+}
+
+func (h *Host) send(e core.Send) {
+	if env, ok := h.env.(HeartbeatSender); ok && e.Heartbeat {
+		env.SendHeartbeat(e.To, e.Data)
+	} else if env, ok := h.env.(ControlSender); ok && e.Control {
+		env.SendControl(e.To, e.Data)
+	} else {
+		h.env.Send(e.To, e.Data)
 	}
 }
 

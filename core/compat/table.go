@@ -71,7 +71,7 @@ var table = [...]struct {
 	// Every cluster version has its own packet format; see package core/internal/upgrade.
 	Packet: {"packet format", []numbers{{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}, {10, 10, V6}}},
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
-	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 11, V5}}},
+	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 11, V5}, {12, 14, V6}}},
 	CallKind: {"call kind", []numbers{
 		{0, 7, V1},     // partitions
 		{31, 31, V4},   // TaggedPrefix

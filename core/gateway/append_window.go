@@ -95,7 +95,7 @@ func (g *Gateway) admissible() []*ask {
 	limit := cmp.Or(g.cfg.AppendWindowBytes, defaultAppendWindowBytes)
 	total, used := 0, map[model.GroupID]int{}
 	for _, a := range g.window.started {
-		if a.inFlight && !g.muted(a.node) {
+		if a.inFlight && g.responds(a.node) {
 			total += a.appendSize()
 			used[a.group] += a.appendSize()
 		}

@@ -50,7 +50,8 @@ func TestLargeAppendsTakeTurns(t *testing.T) {
 	f.leaders[model.FirstPartitionGroup] = "b"
 	clear(f.g.leaders)
 	send(6, 10, time.Minute)
-	sent(10) // b does not respond
+	sent(10)
+	f.frozen = "b"
 	f.leaders[model.FirstPartitionGroup] = "c"
 	send(7, 9, time.Minute)
 	f.pass(2 * time.Second)

@@ -55,8 +55,7 @@ type Gateway struct {
 	timers   timerQueue
 	waiters  []waiter
 	leaders  map[model.GroupID]model.NodeID
-	mute     map[model.NodeID]model.Mono // when a node last owed an answer for too long; see muted
-	sticky   uint64                      // turns keyless messages around the partitions
+	sticky   uint64 // turns keyless messages around the partitions
 
 	watcher    *watch.Watcher
 	watchCalls *request // owns the watcher's asks, and never ends
@@ -73,7 +72,7 @@ type Gateway struct {
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
 	g := &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
-		leaders: map[model.GroupID]model.NodeID{}, mute: map[model.NodeID]model.Mono{},
+		leaders:  map[model.GroupID]model.NodeID{},
 		redrives: nodelimit.Budget{Limit: cfg.MaxRedrives},
 		lookups:  timeindex.Service{Unpack: cfg.Unpack},
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}

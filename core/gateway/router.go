@@ -162,38 +162,15 @@ func (g *Gateway) leader(group model.GroupID) (model.NodeID, bool) {
 	}
 	local, isKnown := g.h.Leader(group)
 	isKnown = isKnown && g.h.Up(local)
-	if n, ok := g.leaders[group]; ok && g.h.Up(n) && !g.muted(n) {
-		// A frozen node is muted only once a request has timed out, and an append waits until its deadline.
-		isSuperseded := isKnown && !g.h.Reachable(n)
-		if !isSuperseded {
-			return n, true
-		}
+	// A frozen node keeps its connections, so a remembered leader would get every request until its timeout.
+	if n, ok := g.leaders[group]; ok && g.responds(n) {
+		return n, true
 	}
 	return local, isKnown
 }
 
-// A node that hangs keeps its connections. What is remembered of leaders would send every
-// request there, until each one's time is over: who owed an answer for so long is asked
-// again only if a replica here says that it leads, or when no other is left.
-const (
-	muteAfter = 500 * time.Millisecond // beyond what a call may wait on purpose
-	muteFor   = 5 * time.Second        // or until it answers anything
-)
-
-func (g *Gateway) muted(n model.NodeID) bool {
-	at, owed := g.mute[n]
-	return owed && g.h.Now().Sub(at) < muteFor
-}
-
-// unanswered notes that a try ends without an answer.
-func (g *Gateway) unanswered(a *ask) {
-	if now := g.h.Now(); a.node != g.h.Self() && now.Sub(a.asked) >= a.wait+muteAfter {
-		g.mute[a.node] = now
-	}
-}
-
 // inTurn picks a replica to try while no leader is known: each in turn. Nodes
-// whose stream is down, or that owe an answer, are passed over as long as there are others.
+// whose stream is down, or that are not live, are passed over as long as there are others.
 func (g *Gateway) inTurn(a *ask) (model.NodeID, bool) {
 	cat := g.h.Catalog()
 	if cat == nil {
@@ -203,9 +180,9 @@ func (g *Gateway) inTurn(a *ask) (model.NodeID, bool) {
 	if !ok || len(gr.Replicas) == 0 {
 		return "", false
 	}
-	for _, mute := range [2]bool{false, true} {
+	for _, live := range [2]bool{true, false} {
 		for i := range gr.Replicas {
-			if n := gr.Replicas[(a.tries+i)%len(gr.Replicas)].Node; g.h.Up(n) && g.muted(n) == mute {
+			if n := gr.Replicas[(a.tries+i)%len(gr.Replicas)].Node; g.h.Up(n) && g.responds(n) == live {
 				a.tries += i
 				return n, true
 			}
@@ -216,7 +193,6 @@ func (g *Gateway) inTurn(a *ask) (model.NodeID, bool) {
 
 // Answer takes the answer to a try.
 func (g *Gateway) Answer(id uint64, from model.NodeID, resp call.Response, err *model.Error) {
-	delete(g.mute, from)
 	a := g.asks[id]
 	if a == nil || !a.inFlight || a.node != from {
 		return
@@ -435,9 +411,8 @@ func (g *Gateway) expire(a *ask) {
 		g.schedule(a)
 		return
 	}
-	g.unanswered(a)
 	// What cannot be made again has but this try: its answer is worth more than an early word
-	// that the outcome is not known. Others need not wait to learn that the node owes it.
+	// that the outcome is not known.
 	last := min(a.asked.Add(a.wait+g.cfg.LeaderWait), a.deadline)
 	if !a.properties().Repeatable() && g.h.Now() < last {
 		a.due = last
@@ -494,7 +469,6 @@ func (g *Gateway) withdraw(a *ask) {
 	}
 	if a.inFlight {
 		g.h.Withdraw(a.node, a.id)
-		g.unanswered(a)
 	}
 	g.drop(a)
 }

@@ -91,12 +91,11 @@ func TestANodeThatHangsCostsARequestAndNotEach(t *testing.T) {
 	if to := ask(2); to != "c" {
 		t.Fatalf("asked %s, not who led last", to)
 	}
-	f.pass(muteAfter)
-	f.g.Cancel(2) // its caller has no more time
+	f.frozen = "c"
 	if to := ask(3); to == "c" {
-		t.Fatal("asked who owes an answer")
+		t.Fatal("asked a node that is not live")
 	}
-	f.g.Answer(0, "c", nil, nil) // late, but it is there
+	f.frozen = ""
 	if to := ask(4); to != "c" {
 		t.Errorf("asked %s, and c leads", to)
 	}

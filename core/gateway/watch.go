@@ -12,7 +12,7 @@ type watchHost struct {
 }
 
 func (h watchHost) Leader(g model.GroupID) (model.NodeID, bool) { return h.g.leader(g) }
-func (h watchHost) Usable(n model.NodeID) bool                  { return h.Up(n) && !h.g.muted(n) }
+func (h watchHost) Usable(n model.NodeID) bool                  { return h.g.responds(n) }
 
 func (h watchHost) Call(n model.NodeID, g model.GroupID, req call.Request, done func(call.Response, *model.Error)) {
 	wait := call.PropertiesOf(req).Wait()

@@ -28,6 +28,8 @@ const (
 	TooMuchUncommitted     Point = "proposal refused, too much is uncommitted"
 	VoteWaits              Point = "vote request waits for the disk"
 	LeaderForgotten        Point = "silent leader forgotten"
+	ClaimReleased          Point = "follower released from a claim that had ended"
+	FollowerReminded       Point = "follower reminded of its leader"
 	TailReplaced           Point = "durable tail of a log replaced"
 	SnapshotSent           Point = "snapshot made for a replica that is behind"
 	SnapshotInstalled      Point = "snapshot installed"
@@ -161,7 +163,7 @@ func Points() []Point {
 		LeaderLostUncommitted, LeaderLostReads, ReadsWithoutQuorum, ReadAheadOfApply,
 		TooMuchUncommitted, VoteWaits, LeaderForgotten, TailReplaced, SnapshotSent, SnapshotInstalled,
 		SnapshotLost, CheckpointDuringWrites, MembersChanged, ReplicaNeeded, ReplicaOut, JointLeftLate, LeadershipHandedOver,
-		PiecesJoined, PieceRepeated, OpenSegmentSkipped,
+		ClaimReleased, FollowerReminded, PiecesJoined, PieceRepeated, OpenSegmentSkipped,
 		RecentForgotten, UpgradePreparing, UpgradeFinalizing, OlderNodeRejected,
 		CopyBegun, CopyRedirected, CopyTriedAgain, StoreEmptied, StoreCaughtUp, CheckpointWaits, DamageFound, DamageRepaired,
 		DamageNotRepaired, ScrubPassed, AppendsHeldBack,

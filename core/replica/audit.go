@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/tapedeck/tapedeck/core/internal/audit"
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+)
 
 // Audit checks the accounting and the size of the in-memory log.
 func (r *Replica) Audit(a *audit.Report) {
@@ -11,6 +15,8 @@ func (r *Replica) Audit(a *audit.Report) {
 	a.Equal("bytes of applied entries", r.log.kept, appliedBytes)
 	a.Equal("bytes of the in-memory log", r.log.bytes, appliedBytes+audit.Sum(log[applied:], entrySize))
 	a.AtMost("bytes of applied entries", appliedBytes, r.cfg.WindowBytes)
+	isNew := r.claimedFor == claimInputs{}
+	a.Require("a replica's claims are recorded", isNew || slices.Equal(r.claims, r.presentClaims()))
 	a.Pending("proposals", len(r.proposals))
 	a.Pending("read barriers", len(r.reads.running)+len(r.reads.waiting))
 	if r.leading {

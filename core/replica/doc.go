@@ -17,10 +17,10 @@
 //     and vote responses; campaign() emits MsgVote at once. A candidate that
 //     crashed in between could campaign twice in one term and collect a grant
 //     from its former life. So MsgVote joins the responses of its Ready's write.
-//  3. Followers and candidates are never ticked: raft would draw its election
-//     timeout from crypto/rand. The clock here decides instead: after T without
-//     contact ForgetLeader, so that a lease does not outlive its leader; after T
-//     plus jitter Campaign. Only leaders are ticked.
+//  3. Raft is never ticked: it would draw its election timeout from crypto/rand.
+//     The clock here decides instead: after T without contact with the leader or
+//     its node ForgetLeader, so that the replica can vote; after T plus jitter
+//     Campaign. A leader's quorum check is in quorum.go, its heartbeats in idle.go.
 //  4. A machine leads only after an entry of its own term is applied. A new
 //     leader therefore knows all that was ever committed before it answers.
 //  5. Entries above the applied index are never evicted from the window; below,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -18,8 +19,9 @@ import (
 type clock struct {
 	forgetAt   model.Mono // a leader silent until then is forgotten
 	campaignAt model.Mono
-	// vouchedTo is how long word of the leader's node does for word of the leader.
+	// vouchedTo is when the leader's claim ends, if released is set or the nodes do not compare claims.
 	vouchedTo model.Mono
+	released  bool
 	attempts  uint64
 	ranOut    bool // and its turn to campaign has not come
 }
@@ -28,16 +30,29 @@ func (c *clock) rearm(r *Replica) {
 	now := r.s.Now()
 	c.attempts++
 	c.ranOut = false
+	c.released = false
 	c.forgetAt = now.Add(r.cfg.Election)
 	c.campaignAt = c.forgetAt.Add(r.jitter())
 	c.vouchedTo = c.forgetAt.Add(r.toleratedPause())
 }
 
-// vouch takes it that a leader leads on whose node was heard at the given moment: a
-// settled group's heartbeats are rare. One that is no leader any more is found out
-// at vouchedTo.
+// claimEnd returns until when a live node stands in for its leader.
+func (c *clock) claimEnd(r *Replica) model.Mono {
+	if !c.released && r.comparesClaims() {
+		return model.Never
+	}
+	return c.vouchedTo
+}
+
+// endClaim makes the leader's claim end no later than the given time.
+func (c *clock) endClaim(r *Replica, at model.Mono) {
+	c.vouchedTo = min(c.claimEnd(r), at)
+	c.released = true
+}
+
+// vouch counts the moment at which the leader's node was heard as contact with the leader.
 func (c *clock) vouch(r *Replica, heard model.Mono) {
-	if at := min(heard.Add(r.cfg.Election), c.vouchedTo).Add(r.grace(r.lead)); at > c.forgetAt {
+	if at := min(heard.Add(r.cfg.Election), c.claimEnd(r)).Add(r.grace(r.lead)); at > c.forgetAt {
 		c.campaignAt = c.campaignAt.Add(at.Sub(c.forgetAt))
 		c.forgetAt = at
 	}
@@ -119,14 +134,17 @@ func (r *Replica) Deadline() model.Mono {
 	return min(d, r.clock.forgetAt, r.clock.campaignAt)
 }
 
-// Beat is a leader's tick, once per heartbeat interval.
+// Beat is a leader's tick, once per heartbeat interval unless it is Settled.
 func (r *Replica) Beat() {
 	if r.role != raft.StateLeader {
 		return
 	}
-	r.previousBeatAt, r.beatAt = r.beatAt, r.s.Now()
-	r.excuseSilence()
-	r.rn.Tick()
+	r.checkQuorum()
+	r.expireTransfer()
+	if r.heartbeatIsDue() {
+		r.stepLocal(pb.MsgBeat)
+		r.backoff.contactedAt = r.s.Now()
+	}
 	r.beats++
 	r.watchCommits()
 	r.retrySnapshots(func(id uint64, pr *tracker.Progress) bool {
@@ -138,8 +156,6 @@ func (r *Replica) Beat() {
 	if r.beats%sampleBeats == 0 {
 		r.past, r.seen = r.seen, r.applied
 	}
-	r.observeProgress()
-	r.activity.contactedAt = r.s.Now()
 	r.s.Touched(r.cfg.Group.ID)
 }
 
@@ -151,7 +167,7 @@ const sampleBeats = 10
 func (r *Replica) InSync(id model.ReplicaID) (ok bool) {
 	r.rn.WithProgress(func(at uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if at == uint64(id) {
-			ok = pr.State == tracker.StateReplicate && r.isActive(at, &pr) && pr.Match >= r.past
+			ok = pr.State == tracker.StateReplicate && r.isActive(at) && pr.Match >= r.past
 		}
 	})
 	return ok
@@ -181,11 +197,11 @@ func (r *Replica) PeerDown(node model.NodeID) {
 	on := func(id uint64) bool { return r.peers[id].Node == node }
 	maps.DeleteFunc(r.sent, func(id uint64, _ sentTo) bool { return on(id) })
 	if r.role == raft.StateLeader {
-		r.settled = 0
 		r.retrySnapshots(func(id uint64, _ *tracker.Progress) bool { return on(id) })
 		for _, p := range r.cfg.Group.Replicas {
 			if p.Node == node {
 				r.rn.ReportUnreachable(uint64(p.ID))
+				r.Remind(p.ID)
 			}
 		}
 		r.s.Touched(r.cfg.Group.ID)
@@ -195,7 +211,8 @@ func (r *Replica) PeerDown(node model.NodeID) {
 		// Shorten the wait; the pre-vote still decides.
 		now := r.s.Now()
 		r.clock.vouch(r, now) // the timers lag while the node's timer stands in for them
-		r.clock.forgetAt, r.clock.vouchedTo = now, now
+		r.clock.endClaim(r, now)
+		r.clock.forgetAt = now
 		r.clock.campaignAt = min(r.clock.campaignAt, now.Add(r.cfg.Heartbeat/2+r.jitter()/2))
 	}
 }

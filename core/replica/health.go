@@ -15,7 +15,7 @@ func (r *Replica) LeaderCommit() uint64 { return r.leaderCommit }
 
 // Followers visits a leader's followers. lag counts the applied entries that a follower has not
 // confirmed. A current voter has those that were applied about a second ago. Unlike InSync, this
-// ignores raft's activity flag, which every quorum check clears.
+// ignores whether its node is live.
 func (r *Replica) Followers(visit func(follower model.Replica, lag uint64, currentVoter bool)) {
 	r.rn.WithProgress(func(id uint64, kind raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(r.cfg.Self) {

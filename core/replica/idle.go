@@ -10,117 +10,123 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// An idle group's heartbeats back off. The pause before the next one is as long as the group has been idle,
-// between one and maxPauseTimeouts election timeouts. Meanwhile a follower takes any packet from the leader's
-// node as contact, for a period that grows likewise and always exceeds the pause.
+// Followers watch their leader's node (package liveness), so raft heartbeats only make up for lost messages:
 //
-// The failure of a node is therefore noticed as fast as in a busy group. A leader that steps down on a
-// running node tells its followers, with MsgForgetLeader. Only timing depends on any of this.
+//	settled -> awake   a proposal, a read or a transfer; a follower has forgotten the leader, or its node's state changes
+//	awake -> settled   a quorum is live, and each live follower has confirmed the whole log and the commit index
+//
+// A settled leader needs no Beat. An awake one sends a heartbeat when a follower's node has handled later packets and
+// the follower still owes a response. A node that is merely late thus gets no additional work.
 
-// maxPauseTimeouts bounds the pause between a group's heartbeats, in election timeouts.
-const maxPauseTimeouts = 8
-
-// activity is the state of the backoff.
-type activity struct {
-	// since is when the group became idle. On a leader it is never earlier than on a follower.
-	since model.Mono
-	// contactedAt is when a leader last sent entries or a heartbeat to all followers; 0: a heartbeat is due.
-	contactedAt model.Mono
+// contact is what a leader knows of a follower beyond raft's progress.
+type contact struct {
+	heardAt model.Mono
+	sentAt  model.Mono // of the last append, snapshot or heartbeat; 0: a heartbeat is due
+	commit  uint64     // the highest that it has confirmed
+	forgot  bool       // it has forgotten the leader, and has not responded since
 }
 
-func (r *Replica) backsOff() bool { return r.cfg.BacksOff != nil && r.cfg.BacksOff() }
+func (r *Replica) comparesClaims() bool {
+	return r.cfg.Liveness != nil && r.cfg.Liveness.ComparesClaims()
+}
 
-// observeSent and observeReceived end the backoff unless the message belongs to a heartbeat.
 func (r *Replica) observeSent(m *pb.Message) {
-	if m.GetType() == pb.MsgApp || m.GetType() == pb.MsgSnap {
-		r.activity.since = r.s.Now()
+	switch m.GetType() {
+	case pb.MsgApp, pb.MsgSnap:
+		r.backoff.idleSince = r.s.Now()
+	case pb.MsgHeartbeat:
+		r.heartbeatAt = r.s.Now()
+	case pb.MsgAppResp, pb.MsgHeartbeatResp:
+		if r.comparesClaims() {
+			m.Commit = new(r.commit) // raft leaves the field of a response unused
+		}
+		return
+	default:
+		return
 	}
+	c := r.contacts[m.GetTo()]
+	c.sentAt = r.s.Now()
+	r.contacts[m.GetTo()] = c
 }
 
 func (r *Replica) observeReceived(m *pb.Message) {
+	c := r.contacts[m.GetFrom()]
+	c.heardAt = r.s.Now()
+	isResponse := m.GetType() == pb.MsgAppResp || m.GetType() == pb.MsgHeartbeatResp
+	if isResponse && m.GetTerm() == r.term {
+		c.commit = max(c.commit, m.GetCommit())
+		c.forgot = false
+	}
+	r.contacts[m.GetFrom()] = c
 	switch m.GetType() {
-	case pb.MsgApp, pb.MsgSnap, pb.MsgAppResp:
-		r.activity.since = r.s.Now()
+	case pb.MsgAppResp:
+		r.backoff.idleSince = r.s.Now()
 	case pb.MsgPreVote:
-		if r.role == raft.StateLeader { // a follower has forgotten it
-			r.activity = activity{since: r.s.Now()}
-		}
+		r.Remind(model.ReplicaID(m.GetFrom()))
 	}
 }
 
-// SkipBeat reports whether a settled leader's heartbeat can wait for another election timeout. reachable says that
-// the nodes of all replicas are responding; otherwise the leader must find out soon whether it still has a quorum.
-func (r *Replica) SkipBeat(reachable bool) bool {
-	r.watchCommits()
-	a, now := &r.activity, r.s.Now()
-	if !reachable || !r.backsOff() {
-		a.since = now
-		return false
+// Remind makes a leader contact a follower that has forgotten it.
+func (r *Replica) Remind(follower model.ReplicaID) {
+	if r.role != raft.StateLeader {
+		return
 	}
-	pause := min(a.contactedAt.Sub(a.since), maxPauseTimeouts*r.cfg.Election)
-	// The turns come a little late, which must not cost a whole one.
-	latest := a.contactedAt.Add(max(pause, r.cfg.Election) + r.cfg.Heartbeat)
-	return a.contactedAt != 0 && now.Add(r.cfg.Election) < latest
+	// After a restart, the follower may have lost its commit index too.
+	r.contacts[uint64(follower)] = contact{heardAt: r.contacts[uint64(follower)].heardAt, forgot: true}
+	r.backoff = backoff{idleSince: r.s.Now()}
+	r.s.Touched(r.cfg.Group.ID)
 }
 
-// Settled reports whether all replicas have the leader's whole log, and no read or transfer waits for them.
-// Heartbeats then only keep the followers from electing another leader.
+// Settled reports whether a leader has nothing to do until its next event.
 func (r *Replica) Settled() bool {
-	if r.promising() || !r.reads.idle() || r.handing {
+	if r.promising() || !r.reads.idle() || r.handing || r.applied < r.log.last() || !r.hasQuorum() {
 		return false
 	}
-	if r.settled != r.log.last() {
-		r.observeProgress()
-	}
-	return r.settled == r.log.last()
+	owed := false
+	r.visitDebtors(func(uint64, time.Duration) { owed = true })
+	return !owed
 }
 
-func (r *Replica) observeProgress() {
-	r.settled = r.log.last()
-	r.rn.WithProgress(func(_ uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if pr.State != tracker.StateReplicate || pr.Match != r.log.last() {
-			r.settled = 0
+// Rest tells a settled leader that it will get no Beat for a while.
+func (r *Replica) Rest() {
+	r.past, r.seen = r.applied, r.applied
+	r.beatsWithoutQuorum = 0
+	r.commits = commitWatch{}
+}
+
+// visitDebtors visits the live followers that owe a response, with the time that it may take on an idle node.
+func (r *Replica) visitDebtors(visit func(id uint64, patience time.Duration)) {
+	confirmsCommits := r.comparesClaims()
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if id == uint64(r.cfg.Self) || !r.isActive(id) {
+			return
+		}
+		c := r.contacts[id]
+		switch {
+		case pr.State != tracker.StateReplicate || pr.Match < r.log.last() || c.forgot:
+			visit(id, r.cfg.Heartbeat)
+		case confirmsCommits && c.commit < r.commit:
+			visit(id, 2*r.cfg.Heartbeat) // the commit notice and its response may each wait for a packet
 		}
 	})
 }
 
-// toleratedPause returns how long after an election timeout a follower waits for its group's next heartbeat.
-func (r *Replica) toleratedPause() time.Duration {
-	idle := r.s.Now().Sub(r.activity.since)
-	pause := min(idle, maxPauseTimeouts*r.cfg.Election) * 3 / 2
-	if pause <= r.cfg.Election || !r.backsOff() {
-		return r.cfg.Election
+// heartbeatIsDue reports whether an awake leader sends a heartbeat at this beat.
+func (r *Replica) heartbeatIsDue() bool {
+	if !r.comparesClaims() || r.beatsWithoutQuorum > 0 {
+		return true
 	}
-	return pause
-}
-
-// announceStepDown tells the followers that no heartbeat will end the current pause.
-func (r *Replica) announceStepDown() {
-	if !r.backsOff() {
-		return
+	isOverdue := func(id uint64, sentAt model.Mono, patience time.Duration) bool {
+		return sentAt == 0 || r.cfg.Liveness.Handled(r.peers[id].Node) >= sentAt.Add(patience)
 	}
-	for _, p := range r.cfg.Group.Replicas {
-		if p.ID != r.cfg.Self {
-			r.send(&pb.Message{Type: pb.MsgForgetLeader.Enum(), To: new(uint64(p.ID)), From: new(uint64(r.cfg.Self)),
-				Term: new(r.term)})
-		}
+	due := false
+	r.visitDebtors(func(id uint64, patience time.Duration) {
+		due = due || isOverdue(id, r.contacts[id].sentAt, patience)
+	})
+	if !r.reads.idle() && !r.reads.known { // only heartbeats confirm a read
+		r.rn.WithProgress(func(id uint64, _ raft.ProgressType, _ tracker.Progress) {
+			due = due || (id != uint64(r.cfg.Self) && isOverdue(id, r.heartbeatAt, 0))
+		})
 	}
-}
-
-// leaderSteppedDown leaves a successor the usual time to make contact.
-func (r *Replica) leaderSteppedDown(m *pb.Message) {
-	if m.GetFrom() != r.lead || m.GetTerm() != r.term {
-		return
-	}
-	r.activity.since = r.s.Now()
-	r.clock.vouchedTo = min(r.clock.vouchedTo, r.s.Now().Add(r.cfg.Election))
-	r.s.Touched(r.cfg.Group.ID) // its deadline has moved
-}
-
-// VouchedDeadline is Deadline for as long as the leader's node is heard within each election timeout.
-func (r *Replica) VouchedDeadline() model.Mono {
-	if r.role != raft.StateFollower || r.clock.ranOut {
-		return r.Deadline()
-	}
-	return max(r.Deadline(), r.clock.vouchedTo)
+	return due
 }

@@ -161,7 +161,7 @@ func (r *Replica) caughtUp(id uint64) bool {
 	near := false
 	r.rn.WithProgress(func(p uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if p == id {
-			near = pr.State == tracker.StateReplicate && r.isActive(p, &pr) && pr.Match+64 >= r.applied
+			near = pr.State == tracker.StateReplicate && r.isActive(p) && pr.Match+64 >= r.applied
 		}
 	})
 	return near

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -39,6 +40,9 @@ type Config struct {
 	InTransit func(node model.NodeID, mark *uint64) bool
 	// Grace returns how much longer than Election a node may be silent at the moment. It may be nil.
 	Grace func(node model.NodeID) time.Duration
+	// Liveness is the node's judgment of the others. If it is nil, a leader needs every Beat, and judges its followers by
+	// their responses.
+	Liveness liveness.View
 	// BacksOff reports whether all replicas allow long pauses between an idle group's heartbeats. It may be nil.
 	BacksOff func() bool
 	// TransferLeadership chooses the successor of a leader that is to lose its vote, and reports whether
@@ -85,11 +89,17 @@ type Replica struct {
 	rn      *raft.RawNode
 	log     window
 	peers   map[uint64]model.Replica
-	sent    map[uint64]sentTo     // the last append to each
-	heard   map[uint64]model.Mono // the last message from each
+	sent    map[uint64]sentTo // the last append to each
 	asked   asked
 
-	beatAt, previousBeatAt model.Mono // the leader's last two heartbeats
+	contacts    map[uint64]contact
+	heartbeatAt model.Mono // the leader's last one
+	commit      uint64     // raft's, as of the last Ready
+
+	beatsWithoutQuorum, transferBeats int
+
+	claims     []liveness.Entry // as recorded by UpdateClaims
+	claimedFor claimInputs
 
 	applied, appliedTerm uint64
 	conf                 *pb.ConfState
@@ -106,7 +116,6 @@ type Replica struct {
 	clock       clock
 	reads       reads
 	beats       int
-	settled     uint64     // the log's end when each replica was last seen to have it all; 0: one did not
 	past, seen  uint64     // applied at the last but one look and at the last one; see InSync
 	complained  bool       // of a message that cannot be
 	handing     bool       // leadership is being handed over: no proposals
@@ -124,7 +133,7 @@ type Replica struct {
 	// be needed to elect a leader.
 	confLogged, confAt uint64
 
-	activity     activity
+	backoff      backoff
 	commits      commitWatch
 	abstainUntil model.Mono // no campaigns until then; see StepDown
 
@@ -136,7 +145,7 @@ type Replica struct {
 // New makes a replica from its durable state. host is what the machine sees.
 func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*Replica, error) {
 	r := &Replica{cfg: cfg, s: s, host: host, machine: m, peers: map[uint64]model.Replica{}, sent: map[uint64]sentTo{},
-		heard:   map[uint64]model.Mono{},
+		contacts: map[uint64]contact{}, commit: l.hard.Commit,
 		applied: l.applied, appliedTerm: l.appliedTerm, conf: l.conf, hard: l.hard, durable: l.hard}
 	r.SetGroup(cfg.Group)
 	if l.machine != nil {
@@ -148,7 +157,7 @@ func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*
 	r.log.reset(l.applied, l.appliedTerm)
 	r.log.append(l.entries)
 	rn, err := raft.NewRawNode(&raft.Config{
-		ID: uint64(cfg.Self), ElectionTick: max(2, int(cfg.Election/cfg.Heartbeat)), HeartbeatTick: 1,
+		ID: uint64(cfg.Self), ElectionTick: r.timeoutBeats(), HeartbeatTick: 1,
 		Storage: &r.log, Applied: l.applied, AsyncStorageWrites: true,
 		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: 4 << 20,
 		// Raft's own limit stays off: it counts what Propose does not, changes of members,
@@ -163,7 +172,7 @@ func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*
 	r.rn = rn
 	st := rn.BasicStatus()
 	r.role, r.term, r.lead = st.RaftState, st.GetTerm(), st.Lead
-	r.activity.since = s.Now()
+	r.backoff.idleSince = s.Now()
 	r.startedAt = s.Now()
 	r.clock.rearm(r)
 	if len(cfg.Group.Replicas) > 0 && cfg.Group.Replicas[0].ID == cfg.Self {
@@ -187,11 +196,12 @@ func (r *Replica) Step(m *pb.Message) {
 		}
 		return
 	}
-	r.heard[m.GetFrom()] = r.s.Now()
 	r.observeReceived(m)
 	switch m.GetType() {
 	case pb.MsgForgetLeader:
-		r.leaderSteppedDown(m)
+		if m.GetFrom() == r.lead {
+			r.Release(m.GetTerm())
+		}
 		return
 	case pb.MsgTimeoutNow:
 		if r.waitsForOtherLeader() {
@@ -305,6 +315,7 @@ func (r *Replica) Drain() {
 func (r *Replica) handle(rd raft.Ready) {
 	var appendMsg, applyMsg *pb.Message
 	var votes []*pb.Message
+	r.commit = max(r.commit, rd.HardState.GetCommit())
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetTo() == raft.LocalAppendThread:
@@ -409,8 +420,8 @@ func (r *Replica) SetGroup(g model.Group) {
 
 func (r *Replica) send(m *pb.Message) {
 	r.noteAsked(m)
-	r.observeSent(m)
 	if p, ok := r.peers[m.GetTo()]; ok && !r.repeats(m) {
+		r.observeSent(m)
 		r.s.SendRaft(r.cfg.Group.ID, p, m)
 	}
 }
@@ -466,7 +477,8 @@ func (r *Replica) observe() {
 			r.announceStepDown()
 		}
 		r.role, r.term = st.RaftState, st.GetTerm()
-		r.uncommitted, r.settled, r.confIndex, r.givenUp, r.confirmed, r.yieldUntil = 0, 0, 0, 0, 0, 0
+		r.uncommitted, r.confIndex, r.givenUp, r.confirmed, r.yieldUntil = 0, 0, 0, 0, 0
+		r.beatsWithoutQuorum = 0
 		r.clock.rearm(r)
 	}
 	r.lead, r.handing = st.Lead, st.LeadTransferee != raft.None
@@ -513,7 +525,7 @@ func (r *Replica) propose() {
 	}
 	es := r.proposals
 	r.proposals = nil
-	r.activity.contactedAt = r.s.Now()
+	r.backoff.contactedAt = r.s.Now()
 	self := uint64(r.cfg.Self)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}); err != nil {
 		// Dropped as a whole: leadership was just lost. A leader's proposals raft has no

@@ -21,15 +21,29 @@ func (r *Replica) watchCommits() {
 	}
 }
 
-// CommitStalledFor returns how long a leader has had durable entries without committing any. Call it after Beat.
-func (r *Replica) CommitStalledFor() time.Duration { return r.s.Now().Sub(r.commits.at) }
+// CommitStalledFor returns how long a leader has had durable entries without committing any.
+// Call it after Beat or Rest.
+func (r *Replica) CommitStalledFor() time.Duration {
+	if r.commits.term != r.term {
+		return 0
+	}
+	return r.s.Now().Sub(r.commits.at)
+}
 
 // StepDown makes a leader a follower that does not campaign for the given time. Unlike a transfer,
 // it needs no replica with the same log, so the next leader may discard uncommitted entries.
 func (r *Replica) StepDown(abstain time.Duration) {
-	// Raft has no call for this. A quorum check marks all followers as silent, so a second one fails.
-	for range 2 {
-		r.step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
-	}
+	r.becomeFollower()
 	r.abstainUntil = r.s.Now().Add(abstain)
+}
+
+func (r *Replica) becomeFollower() {
+	// Raft has no call for this. A quorum check marks all followers as silent, so a second one fails.
+	r.stepLocal(pb.MsgCheckQuorum)
+	r.stepLocal(pb.MsgCheckQuorum)
+}
+
+// stepLocal steps a message that raft's own ticks would.
+func (r *Replica) stepLocal(kind pb.MessageType) {
+	r.step(&pb.Message{Type: kind.Enum(), From: new(raft.LocalAppendThread)})
 }

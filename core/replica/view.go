@@ -154,13 +154,14 @@ func (r *Replica) handTo(to model.ReplicaID, least uint64, passed probe.Point) b
 	ready := false
 	r.rn.WithProgress(func(id uint64, t raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(to) && t == raft.ProgressTypePeer && pr.State == tracker.StateReplicate &&
-			r.isActive(id, &pr) && pr.Match >= least {
+			r.isActive(id) && pr.Match >= least {
 			ready = true
 		}
 	})
 	if ready {
 		r.rn.TransferLeader(uint64(to))
 		r.handing = true
+		r.transferBeats = 0
 		r.cfg.Probe.Hit(passed)
 		r.s.Touched(r.cfg.Group.ID)
 	}

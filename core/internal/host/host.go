@@ -62,7 +62,7 @@ type Node interface {
 	// InTransit reports whether data to or from a responsive node may still arrive. The first
 	// call for a transfer sets *mark, which starts at 0.
 	InTransit(n model.NodeID, mark *uint64) bool
-	// Responsive reports whether a node answers control packets.
+	// Responsive reports whether packets get to a node and back.
 	Responsive(n model.NodeID) bool
 	// Versions returns what a node advertised, or zeros if that is unknown.
 	Versions(n *model.Node) (supported, prepared compat.Version)

@@ -1,3 +1,4 @@
+// Package stall detects that a node's disk hangs. The caller supplies the time.
 package stall
 
 import (
@@ -16,8 +17,10 @@ import (
 const (
 	diskLookEvery = 500 * time.Millisecond
 	diskHangsFrom = 4 // looks in a row at which a sync is owed and nothing has become durable since the one before
-	// overloadDiskFactor multiplies the time after which a disk counts as stalled.
-	overloadDiskFactor = 5
+	// A disk that was slow with bulk data is saturated rather than stalled, and so are probably those of the other nodes.
+	// For saturatedFor, it gets saturatedFactor times as many looks.
+	saturatedFor    = 10 * time.Second
+	saturatedFactor = 5
 )
 
 // Disk looks at the journal while it owes a sync.
@@ -27,6 +30,8 @@ type Disk struct {
 
 	durable uint64 // as it was at the last look
 	looks   int    // that saw the same
+
+	saturatedUntil model.Mono
 }
 
 // Begin is called when a sync was asked for.
@@ -38,7 +43,7 @@ func (d *Disk) Begin(now model.Mono) {
 
 // Look takes the sequences of the last record that asked for a sync and of the last durable one.
 // It reports whether the disk has just begun to count as hanging.
-func (d *Disk) Look(now model.Mono, synced, durable uint64, overloaded bool) bool {
+func (d *Disk) Look(now model.Mono, synced, durable uint64) bool {
 	if now < d.At {
 		return false
 	}
@@ -51,8 +56,8 @@ func (d *Disk) Look(now model.Mono, synced, durable uint64, overloaded bool) boo
 		return false
 	}
 	limit := diskHangsFrom
-	if overloaded {
-		limit *= overloadDiskFactor
+	if d.Saturated(now) {
+		limit *= saturatedFactor
 	}
 	d.looks++
 	began := d.looks >= limit && !d.Hangs
@@ -63,5 +68,13 @@ func (d *Disk) Look(now model.Mono, synced, durable uint64, overloaded bool) boo
 // Stalled returns for how long no record has become durable.
 func (d *Disk) Stalled() time.Duration { return time.Duration(d.looks) * diskLookEvery }
 
-// Progress is called when records became durable.
-func (d *Disk) Progress() { d.looks, d.Hangs = 0, false }
+// Saturated reports whether the disk has lately been slow with bulk data.
+func (d *Disk) Saturated(now model.Mono) bool { return now < d.saturatedUntil }
+
+// Progress is called when records became durable, with whether any of them was a bulk record.
+func (d *Disk) Progress(now model.Mono, bulk bool) {
+	if bulk && d.looks > 0 {
+		d.saturatedUntil = now.Add(saturatedFor)
+	}
+	d.looks, d.Hangs = 0, false
+}

@@ -99,7 +99,7 @@ type FaultOptions FaultFields[random.Rate]
 type FaultFields[R ~int] struct {
 	Crash, CrashFor     time.Duration
 	PowerCut            time.Duration // of all nodes at once
-	Pause, PauseFor     time.Duration
+	Pause, PauseFor     time.Duration // also of CPU limits and blocked event loops
 	Cut, CutFor         time.Duration // both ways between two nodes
 	OneWay, OneWayFor   time.Duration
 	Isolate, IsolateFor time.Duration

@@ -62,6 +62,10 @@ const (
 	StrikeClockStep = "clock-step"
 	// StrikeSegmentDamage truncates, deletes or replaces segment files, or gives them bad sectors.
 	StrikeSegmentDamage = "segment-damage"
+	// StrikeCPULimit gives a node so little CPU time that its events queue up.
+	StrikeCPULimit = "cpu-limit"
+	// StrikeBlockedLoop stops a node's event loop, but not its other threads.
+	StrikeBlockedLoop = "blocked-loop"
 	// StrikeRestart stops a node gracefully.
 	StrikeRestart = "restart"
 	// StrikeDowngrade restarts a node on an older release.
@@ -77,7 +81,8 @@ func StrikeKinds() []string {
 	return []string{StrikeCrash, StrikePowerCut, StrikePause, StrikeCut, StrikeOneWay, StrikeIsolate, StrikeHold,
 		StrikeReset, StrikeSlow, StrikeHang, StrikeJump, StrikeFreeze, StrikeBridge, StrikeSlowLink, StrikeRolling,
 		StrikeFull, StrikeFail, StrikeDamage, StrikeWipe, StrikeSetBack, StrikeAstray, StrikeDiskCrash, StrikeClockStep,
-		StrikeRestart, StrikeDowngrade, StrikeError, StrikeDelay, StrikeSegmentDamage}
+		StrikeRestart, StrikeDowngrade, StrikeError, StrikeDelay, StrikeSegmentDamage, StrikeCPULimit,
+		StrikeBlockedLoop}
 }
 
 // UnsyncedAt is what a strike says of the i-th node's unsynced data.

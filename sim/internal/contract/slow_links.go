@@ -96,17 +96,17 @@ func (c *cluster) bulkOverload() {
 	})
 }
 
-// bulkStalls makes a node late under bulk traffic, as saturation does: first briefly, and then for
+// bulkStalls makes a node's event loop late under bulk traffic, as saturation does: first briefly, and then for
 // longer than the election timeout.
 func (c *cluster) bulkStalls() {
 	bandwidth, n := c.Net.Bandwidth, c.anyNode()
 	c.Net.Bandwidth = 0
-	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, c.options.Timing.Election * 5 / 2} {
+	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, c.options.Timing.Election * 3 / 2} {
 		c.once(publishTo(2, bulkMessage()))
 		c.wait(c.options.Timing.Heartbeat)
-		n.Pause()
+		n.BlockLoop(true)
 		c.wait(stall)
-		n.Resume()
+		n.BlockLoop(false)
 		c.wait(c.options.Timing.Election)
 	}
 	c.Net.Bandwidth = bandwidth

@@ -6,6 +6,9 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
+// limitedCPUPercent of a core saturates a node even with the small load of a seed.
+const limitedCPUPercent = 2
+
 // CarryOut does what a strike says and returns what mends it, or nil. A strike on
 // a node that is not there does nothing.
 func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
@@ -38,6 +41,12 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 	case config.StrikePause:
 		n.Pause()
 		return n.Resume
+	case config.StrikeCPULimit:
+		n.LimitCPU(limitedCPUPercent)
+		return func() { n.LimitCPU(0) }
+	case config.StrikeBlockedLoop:
+		n.BlockLoop(true)
+		return func() { n.BlockLoop(false) }
 	case config.StrikeIsolate:
 		return m.isolate(n)
 	case config.StrikeBridge:

@@ -91,6 +91,8 @@ func Start(w *world.World) *Nemesis {
 		{"disk crash", f.DiskCrash, f.CrashFor, m.drawDiskCrash},
 		{"power cut", f.PowerCut, f.CrashFor, m.drawPowerCut},
 		{"pause", f.Pause, f.PauseFor, m.drawOn(config.StrikePause)},
+		{"cpu limit", f.Pause, 2 * f.PauseFor, m.drawOn(config.StrikeCPULimit)},
+		{"blocked loop", 2 * f.Pause, 2 * f.PauseFor, m.drawOn(config.StrikeBlockedLoop)},
 		{"cut", f.Cut, f.CutFor, m.drawLink(config.StrikeCut)},
 		{"one way", f.OneWay, f.OneWayFor, m.drawLink(config.StrikeOneWay)},
 		{"isolate", f.Isolate, f.IsolateFor, m.drawOn(config.StrikeIsolate)},
@@ -169,6 +171,8 @@ func (m *Nemesis) Stop() {
 		n.Slow = false
 		n.Clock.Thaw(w.Loop.Now)
 		n.Unstall()
+		n.LimitCPU(0)
+		n.BlockLoop(false)
 		n.Resume()
 	}
 	w.HealHarm()

@@ -55,14 +55,21 @@ func (s *scenario) roll(c *command) {
 	}
 }
 
+// pause NODE|all [part=process|loop] suspends a process, or only its event loop.
 func (s *scenario) pause(c *command) {
+	onlyLoop := c.choice("part", "process", "loop") == "loop"
 	for _, n := range s.nodes(c) {
-		n.Pause()
+		if onlyLoop {
+			n.BlockLoop(true)
+		} else {
+			n.Pause()
+		}
 	}
 }
 
 func (s *scenario) resume(c *command) {
 	for _, n := range s.nodes(c) {
+		n.BlockLoop(false)
 		n.Resume()
 	}
 }

@@ -45,6 +45,7 @@ var losses = []struct {
 	{config.StrikeHang, 3500 * time.Millisecond},
 	{config.StrikePause, 4 * time.Second},
 	{config.StrikeIsolate, 4 * time.Second},
+	{config.StrikeBlockedLoop, 6 * time.Second},
 }
 
 // goesOnIn is how long a cluster may stand still that loses a node: until that is found, for a
@@ -73,7 +74,7 @@ func (r *Runner) losesOne() (stuck string) {
 		}))
 	})
 	s := r.World.Stream("one lost")
-	n, way := leaderToFail(r.World, cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3)]
+	n, way := leaderToFail(r.World, cat, s), losses[random.Pick(s, 0, 0, 1, 2, 3, 4)]
 	if n == nil {
 		return ""
 	}

@@ -58,11 +58,12 @@ type Node struct {
 	waiting  func()   // the write that the stall holds back
 	Harm     Harm
 
-	SentPackets, SentBytes int
+	SentPackets, SentBytes, SentRaftMessages int
 
 	crashing  bool // the last writes of a crash are running
 	computing bool // work of the compute lane is running
 
+	cpu       processor
 	journal   journalLane
 	lanes     map[node.Lane]*lane
 	wake      wake
@@ -114,6 +115,8 @@ func (n *Node) runInBoot(boot uint64, run func()) {
 	case n.Boot != boot || !n.Up || n.Harm.stopping:
 	case n.Paused:
 		n.deferred = append(n.deferred, run)
+	case n.cpu.queues():
+		n.enqueue(run)
 	default:
 		run()
 	}
@@ -138,6 +141,7 @@ func (n *Node) Start() {
 	n.Boot++
 	n.Up, n.Paused, n.deferred = true, false, nil
 	n.Stalled, n.waiting, n.Harm.stopping = false, nil, false
+	n.cpu = processor{}
 	n.journal, n.lanes, n.wake = journalLane{}, map[node.Lane]*lane{}, wake{}
 	n.pending, n.delays, n.nextDelay = map[uint64]*request{}, map[node.Lane]*Delay{}, nil
 	n.Disk.Observe(n.reportDisk)
@@ -256,6 +260,9 @@ func (n *Node) Resume() {
 	n.Paused = false
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindResume, uint64(len(n.deferred)))
 	n.World.Fault(n.ID, kindResume, "%d events waited", len(n.deferred))
+	if len(n.cpu.queue) > 0 {
+		n.scheduleServe(n.World.Loop.Now)
+	}
 	runs := n.deferred
 	n.deferred = nil
 	for _, run := range runs {
@@ -268,6 +275,12 @@ func (n *Node) packet(from model.NodeID, data []byte) {
 	case !n.Up || n.Harm.stopping:
 	case n.Paused:
 		n.deferred = append(n.deferred, func() { n.take(from, data) })
+	case n.cpu.queues():
+		n.enqueue(func() {
+			heads, _ := n.World.Invariants.skim.Packet(data) // a damaged packet has none
+			n.cpu.cost += time.Duration(len(heads)) * raftMessageCost
+			n.take(from, data)
+		})
 	default:
 		n.take(from, data)
 	}
@@ -300,6 +313,9 @@ func (n *Node) SendControl(to model.NodeID, parts [][]byte) {
 	n.send(to, parts, n.World.Net.SendControl)
 }
 
+// SendHeartbeat implements node.HeartbeatSender. Control packets take no time here, so it shares their connection.
+func (n *Node) SendHeartbeat(to model.NodeID, parts [][]byte) { n.SendControl(to, parts) }
+
 func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to model.NodeID, data []byte)) {
 	packet := wire.Pieces(parts).Join()
 	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
@@ -307,6 +323,8 @@ func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to mode
 	lost := false
 	if v := n.World.Invariants; !n.Harm.Unchecked {
 		heads := v.sending(n, to, packet)
+		n.SentRaftMessages += len(heads)
+		n.cpu.cost += time.Duration(len(heads)) * raftMessageCost
 		lost = n.World.Tap != nil && n.reportPacket(n.World.Node(to), heads, v.skim.Calls())
 	}
 	switch d := n.takeSendDelay(); {
@@ -346,7 +364,7 @@ func (n *Node) timerFired(t taskArgs) {
 		return
 	}
 	n.wake.want = model.Never
-	n.enter(kindTick, 0, n.Host.Tick)
+	n.enter(kindTick, 0, func() { n.Host.Step(core.Tick{Behind: n.cpu.waited}) })
 }
 
 // RunJournal implements node.Env: one sync serves all that gathered meanwhile.

@@ -30,7 +30,7 @@ var ownProbes = []string{
 	"crash after a checkpoint of this boot", "crash during a journal write",
 	"every node restarted in turn", "handed over before a stop",
 	"lost at rest: crash", "lost at rest: hanging-disk", "lost at rest: pause", "lost at rest: isolate",
-	"lost at rest: behind",
+	"lost at rest: behind", "lost at rest: blocked-loop", "heartbeats repeated for a late event loop",
 	"minority stays down", "minority stays slow", "minority stays full", "minority is damaged",
 	"minority keeps a wrong clock",
 	"disk full", "disk fails", "stopped by its disk", "start failed by the disk",

@@ -8,6 +8,7 @@
 //     dropped. Completions are never refused; the core bounds the work that it starts.
 //   - Clients share the loop's time equally (fairQueue). Packets, completions and timers wait for at most one
 //     slice of requests, or one request.
+//   - Heartbeats wait for nothing. While the loop is late, a timer repeats them for a limited time (repeater).
 //   - Everything queued for the journal is written together, with one sync.
 //   - The work for one group's segments runs in order, one item at a time.
 //

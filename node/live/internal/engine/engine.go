@@ -40,6 +40,8 @@ func (e *Engine) Run(network *connectnet.Net) {
 
 func (e *Engine) send(out outgoing, now bool) {
 	switch {
+	case out.heartbeat:
+		e.network.SendHeartbeat(out.to, out.packet)
 	case out.control:
 		e.network.SendControl(out.to, out.packet, now)
 	case now:
@@ -64,13 +66,14 @@ func (e *Engine) Inspect(ctx context.Context, f func(*core.Shard)) bool {
 // Stats describes the event loop.
 type Stats struct {
 	QueuedRequests, QueuedPacketBytes, PendingRequests int64
-	Steps, DroppedPackets                              int64 // since the start
+	Steps, DroppedPackets, LateHeartbeats              int64 // since the start
 }
 
 // Stats does not wait for the shard.
 func (e *Engine) Stats() Stats {
 	l := e.loop
-	return Stats{l.requests.Load(), l.packetBytes.Load(), l.pending.Load(), l.steps.Load(), l.dropped.Load()}
+	return Stats{l.requests.Load(), l.packetBytes.Load(), l.pending.Load(), l.steps.Load(), l.dropped.Load(),
+		l.repeater.repeats.Load()}
 }
 
 // KnownClusterID returns the last result of ClusterID, without waiting for the shard.

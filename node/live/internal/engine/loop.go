@@ -65,9 +65,10 @@ type item struct {
 
 // outgoing is a packet on its way to a peer.
 type outgoing struct {
-	to      model.NodeID
-	packet  [][]byte
-	control bool
+	to        model.NodeID
+	packet    [][]byte
+	control   bool
+	heartbeat bool
 }
 
 // loop owns the shard: who has it, by the inbox, steps the host, and touches what is not
@@ -84,6 +85,8 @@ type loop struct {
 	compute *pool
 	send    func(out outgoing, now bool)
 	fail    func(error) // called once or more, by who has the shard
+
+	repeater repeater
 
 	began  time.Time
 	now    model.Instant
@@ -115,6 +118,7 @@ func newLoop(h Host, send func(outgoing, bool), fail func(error)) *loop {
 		ended: make(chan struct{}),
 	}
 	l.recovery.Store(newRecovery(0))
+	l.repeater.send = func(e core.Send) { l.SendHeartbeat(e.To, e.Data) }
 	l.journal = &journalLane{wake: make(chan struct{}, 1)}
 	l.segment = newKeyed(segmentWorkers, l.post)
 	l.read = newPool(readWorkers, l.post)
@@ -161,6 +165,7 @@ func crash() {
 // closeLanes.
 func (l *loop) run() {
 	defer close(l.ended)
+	defer l.repeater.stop()
 	journaled := make(chan struct{})
 	go func() { defer close(journaled); l.journal.run(l.host.DoJournal, l.post) }()
 	defer func() { l.journal.close(); <-journaled }()
@@ -392,10 +397,20 @@ func (l *loop) Wake(at model.Mono) {
 }
 
 // Send implements node.Env.
-func (l *loop) Send(to model.NodeID, packet [][]byte) { l.transmit(outgoing{to, packet, false}) }
+func (l *loop) Send(to model.NodeID, packet [][]byte) { l.transmit(outgoing{to: to, packet: packet}) }
 
 // SendControl implements node.ControlSender.
-func (l *loop) SendControl(to model.NodeID, packet [][]byte) { l.transmit(outgoing{to, packet, true}) }
+func (l *loop) SendControl(to model.NodeID, packet [][]byte) {
+	l.transmit(outgoing{to: to, packet: packet, control: true})
+}
+
+// SendHeartbeat implements node.HeartbeatSender. Any goroutine may call it.
+func (l *loop) SendHeartbeat(to model.NodeID, packet [][]byte) {
+	l.send(outgoing{to: to, packet: packet, heartbeat: true}, true)
+}
+
+// RepeatHeartbeats implements node.HeartbeatSender.
+func (l *loop) RepeatHeartbeats(e core.RepeatHeartbeats) { l.repeater.set(e) }
 
 func (l *loop) transmit(out outgoing) {
 	if l.alone {

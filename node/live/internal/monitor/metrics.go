@@ -20,7 +20,11 @@ func (m *Monitor) Collect(to Sink) {
 	up := to.Gauge("tapedeck_peer_up", "1 while this node can reach a peer.", "peer")
 	lag := to.Gauge("tapedeck_replica_lag_entries",
 		"Committed raft entries that a peer lacks in the groups that this node leads.", "peer")
+	state := to.Gauge("tapedeck_peer_state", "1 for the state in which this node finds a peer.", "peer", "state")
+	failures := to.Counter("tapedeck_peer_failures_total", "Times that a peer has ceased to be live.", "peer")
 	for _, p := range m.last.Peers {
+		state(1, string(p.ID), p.State)
+		failures(float64(p.Failures), string(p.ID))
 		up(One(p.Up), string(p.ID))
 		lag(float64(p.Lag), string(p.ID))
 	}

@@ -8,7 +8,7 @@ alternatives() { echo "$*" | tr ' ' '|'; }
 slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
-	TestContracts TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
+	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce)
 
 # These start a browser, or wait for processes and timeouts.

@@ -40,6 +40,7 @@ var (
 	reclaimCheck    = contract{"compaction frees a full disk", (*cluster).compactedDisks}
 	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
 	incidentCheck   = contract{"failing handlers are contained and diagnosed", failingHandlers}
+	livenessCheck   = contract{"only failed nodes lose their groups", nodeLiveness}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
@@ -53,6 +54,9 @@ const recoveryEvery = 7
 
 // incidentEvery is the share of the contract numbers that also run incidentCheck.
 const incidentEvery = 3
+
+// livenessEvery is the share of the contract numbers that also run livenessCheck.
+const livenessEvery = 4
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model or the fault run covers.
@@ -122,6 +126,9 @@ func Run(parent *world.World) {
 		}
 		if number%incidentEvery == 0 {
 			runOne(parent, incidentCheck)
+		}
+		if number%livenessEvery == 0 {
+			runOne(parent, livenessCheck)
 		}
 	}
 }

@@ -39,6 +39,9 @@ const maxFrameBytes = 32 << 10
 const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = 2 * time.Minute
+	// pingTimeout lets a client answer an HTTP/2 ping that waits behind megabytes on a slow link, or behind a handler
+	// that blocks Node.js's event loop. Peers find a dead connection by their own, shorter pings.
+	pingTimeout = 30 * time.Second
 )
 
 // Config holds the fields of live.Config with the same names, and the credentials loaded from its TLS.
@@ -119,6 +122,7 @@ func (s *Server) assemble() *http.Server {
 	mux.Handle("/", s.control.LimitBodies(s.served.elsewhere(mux)))
 
 	http2 := connectnet.HTTP2()
+	http2.PingTimeout = pingTimeout
 	http2.MaxConcurrentStreams = maxStreams
 	http2.MaxReadFrameSize = maxFrameBytes
 	protocols := new(http.Protocols)

@@ -32,7 +32,7 @@ outside_sample="^TestIntegration($(alternatives \
 	AddressChangesWithSecurity Compacted Scheduled \
 	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
-	ReplayApplicationBugs ReplayKafkaServiceBugs PubsubHandlers \
+	ReplayApplicationBugs ReplayKafkaServiceBugs PubsubHandlers PubsubUnreadMessages \
 	Install MacOS Prometheus))\$|$(alternatives \
 	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$' \
 	'^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

@@ -20,12 +20,15 @@ type Buffered struct {
 	// while it has leases. The responses of an earlier stream may be lost, so a later one continues a key only after
 	// those leases have ended.
 	Stream uint64
+	// OnePerKey holds a key's next message back until this lease has ended, for a consumer that can reorder messages.
+	OnePerKey bool
 }
 
 // CodeBuffered is the layout of Buffered in calls and commands.
 func CodeBuffered(c *wire.Codec, b *Buffered) {
 	c.Bool(&b.On)
 	wire.Uint(c, &b.Stream)
+	c.Bool(&b.OnePerKey)
 }
 
 // ChangeLeases is ExtendLease, or Nack if Extension is 0, with a result for each message. It is for

@@ -89,9 +89,10 @@ var table = [...]struct {
 		{149, 150, V3}, // Read and FollowerRead with a message count
 		{151, 152, V5}, // ReportMember
 		{153, 155, V5}, // watch sessions
-		{156, 158, V6}, // pausing a subscription, skipping a message
+		{156, 159, V6}, // pausing a subscription, skipping a message, extending unread messages
 		{160, 160, V3}, // OwnAncestor
 		{161, 168, V5}, // recovery of a lost quorum
+		{169, 169, V6}, // UnreadExtended
 		{172, 175, V6}, // planning a recovery; see SentAtAnyVersion
 		{176, 176, V6}, // ConfirmAccess
 		{180, 184, V3}, // transfers between partitions, CreateStaging

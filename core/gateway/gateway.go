@@ -183,6 +183,8 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.memberHeartbeat(rq, c)
 	case *call.ChangeLeases:
 		g.changeLeases(rq, c)
+	case *call.ExtendUnread:
+		extendUnread(g, rq, c)
 	case *call.ExtendLease:
 		g.extendLease(rq, c)
 	case *call.Seek:

@@ -27,6 +27,14 @@ func (g *Gateway) changeLeases(rq *request, c *call.ChangeLeases) {
 	})
 }
 
+func extendUnread(g *Gateway, rq *request, c *call.ExtendUnread) {
+	g.subscription(rq, c.Subscription, named{}, func(s *model.Subscription, _ *model.Topic) {
+		req := &call.ExtendUnreadLeases{Target: g.targetOf(s), Member: c.Member, Deliveries: c.Deliveries,
+			Extension: c.Extension}
+		askFor(g, rq, s.Coordinator, req, func(result *call.UnreadExtended) { g.reply(rq, result, nil) })
+	})
+}
+
 // memberHeartbeat is extendLease with a report, once all coordinators can read one.
 func (g *Gateway) memberHeartbeat(rq *request, c *call.MemberHeartbeat) {
 	g.resolveExtension(rq, &c.ExtendLease, func(s *model.Subscription, req *call.ExtendLeases) {

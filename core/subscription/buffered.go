@@ -15,8 +15,10 @@ import (
 
 // bufferedLease is the part of a slot that only a key-ordered subscription has.
 type bufferedLease struct {
-	on        bool   // the slot's latest lease is or was buffered
-	inherited bool   // it was delivered over an earlier stream of its member
+	on bool // the slot's latest lease is or was buffered
+	// blocksKey holds back the key's later messages from its own session too. It is set for call.Buffered.OnePerKey,
+	// and once the member has another stream.
+	blocksKey bool
 	ended     uint64 // the delivery of that lease, once it has ended
 }
 
@@ -72,7 +74,7 @@ func (p *partition) withBufferedFollowers(first int) []int {
 	return at
 }
 
-// changeStream notes the stream of a member's pull. If it is another one, the member's leases become inherited.
+// changeStream notes the stream of a member's pull. If it is another one, the member's leases block their keys.
 func (s *subscription) changeStream(mb *member, stream uint64) {
 	if mb.stream == stream {
 		return
@@ -82,7 +84,7 @@ func (s *subscription) changeStream(mb *member, stream uint64) {
 		slots := s.partitions[p].slots
 		for i := range slots {
 			if slots[i].session == mb.joined && slots[i].buffered.on {
-				slots[i].buffered.inherited = true
+				slots[i].buffered.blocksKey = true
 			}
 		}
 	}
@@ -116,7 +118,7 @@ func (s *subscription) codeBuffered(c *wire.Codec) {
 		for i := range s.partitions[p].slots {
 			lease := &s.partitions[p].slots[i].buffered
 			c.Bool(&lease.on)
-			c.Bool(&lease.inherited)
+			c.Bool(&lease.blocksKey)
 			wire.Uint(c, &lease.ended)
 		}
 	}

@@ -117,3 +117,19 @@ func TestEndedLeasesAreBoundedAndIndependentOfRuns(t *testing.T) {
 		t.Error("a forgotten lease must not be confirmed, and a known one must be")
 	}
 }
+
+func TestOnePerKeyWaitsForTheAckThroughAFailover(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	pull := func(sequence uint64) *call.Delivered {
+		b.grant("a", sequence)
+		req := b.detachedRead(sequence, 0, 3)
+		req.Member, req.Buffered = "a", call.Buffered{On: true, OnePerKey: true}
+		return must[*call.Delivered](b, req)
+	}
+	first := pull(1)
+	b.wantGave(first, got{0, 1})
+	b.restartFromSnapshot()
+	b.wantGave(pull(2))
+	b.ackNamed(first, 0)
+	b.wantGave(pull(3), got{1, 1})
+}

@@ -117,6 +117,7 @@ func (s *subscription) startDetached(req *call.Deliver, got *leased, now, deadli
 		part := &s.partitions[r.Partition]
 		for i, _ := part.slotAt(r.From); i < len(part.slots) && part.slots[i].offset < r.To; i++ {
 			part.slots[i].since, part.slots[i].deadline = now, deadline
+			part.slots[i].wasRead = false
 		}
 	}
 }

@@ -42,6 +42,7 @@
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
 //	buffered.go   consumers that cannot drop messages; exactly_once.go  confirmed acks, nacks and extensions
+//	unread.go     leases of messages that a stream's consumer has not read yet
 //
 // The replicated state has one released layout for both modes, so Apply still tells them apart.
 //

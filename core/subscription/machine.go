@@ -258,6 +258,8 @@ func (m *Machine) serve(h host.Group, w *wait) {
 		m.serveNack(h, w, st, ls, req)
 	case *call.ExtendLeases:
 		m.serveExtend(h, w, st, ls, req)
+	case *call.ExtendUnreadLeases:
+		m.serveExtendUnread(h, w, st, req)
 	case *call.ReportMember:
 		m.serveReport(h, w, st, ls, req)
 	case *call.MoveCursors:
@@ -290,6 +292,8 @@ func targetOf(req call.Request) *call.Target {
 	case *call.NackCursors:
 		return &req.Target
 	case *call.ExtendLeases:
+		return &req.Target
+	case *call.ExtendUnreadLeases:
 		return &req.Target
 	case *call.ReportMember:
 		return &req.Target

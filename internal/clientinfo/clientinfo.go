@@ -1,5 +1,5 @@
 // Package clientinfo describes the process that has sent a request, for the member list of a subscription.
-// The version is the client's own claim, so nothing may depend on it.
+// The version is the client's own claim, so no permission may depend on it.
 package clientinfo
 
 import (

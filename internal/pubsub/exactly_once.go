@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"connectrpc.com/connect/v2"
@@ -93,7 +92,7 @@ func (r refusals) toError(ctx context.Context, ids []string) error {
 		code, message = connect.CodeInvalidArgument, "some ack IDs have expired or are malformed"
 	}
 	listed := slices.Concat(others, invalid)
-	if fitting := r.countFitting(listed); fitting < len(listed) && judgesByCode(ctx) {
+	if fitting := r.countFitting(listed); fitting < len(listed) && library(clientinfo.Of(ctx).Version).judgesByCode() {
 		// The code must be right for all IDs that are left out.
 		if fitting < len(others) {
 			code, listed = connect.CodeAborted, slices.Concat(invalid, others)
@@ -128,14 +127,6 @@ func (r refusals) countFitting(ids []string) int {
 		}
 	}
 	return len(ids)
-}
-
-// judgesByCode reports whether the caller says that it is a library which goes by the status code for an ID that an
-// error does not list.
-func judgesByCode(ctx context.Context) bool {
-	version := clientinfo.Of(ctx).Version
-	return slices.ContainsFunc([]string{"gl-go/", "gl-python/", "gl-node/"},
-		func(library string) bool { return strings.Contains(version, library) })
 }
 
 // failAll converts an error that concerns all IDs of a request. It leaves out the native metadata, because of which

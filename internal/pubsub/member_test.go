@@ -14,10 +14,14 @@ func TestMembers(t *testing.T) {
 	for name, test := range map[string]func(queue){
 		"nack": testKeyStaysAfterANack, "stale": testStaleAck, "late": testLateAck,
 		"reconnect": testReconnectWithClientID, "streams": testStreamsOfOneClient,
+		"unread": testOnlyALibrarysUnreadMessagesStayLeased, "node": testNodeGetsOneMessagePerKeyWithExactlyOnce,
+		"window": testStreamWaitsUntilALibraryHasRead,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(newQueue(t, client, name, &pubsubpb.Subscription{EnableMessageOrdering: name != "streams"}))
+			isOrdered := name != "streams" && name != "window"
+			test(newQueue(t, client, name,
+				&pubsubpb.Subscription{EnableMessageOrdering: isOrdered, EnableExactlyOnceDelivery: name == "node"}))
 		})
 	}
 }

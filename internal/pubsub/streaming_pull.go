@@ -13,6 +13,7 @@ import (
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -41,6 +42,10 @@ type pullStream struct {
 	client call.ClientInfo
 	unsent *call.PullResult // leased, but not yet sent to the client
 
+	window      sendWindow // it stays empty unless tracksUnread
+	lastSend    time.Time  // of messages
+	lastRequest atomic.Pointer[time.Time]
+
 	subscription atomic.Pointer[subscription]
 	leaseSeconds atomic.Int32
 
@@ -66,6 +71,7 @@ func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream conne
 		}
 		cancel(err)
 	}()
+	go p.keepExtendingUnread(ctx)
 	for ; ctx.Err() == nil; p.member.sequence++ {
 		err := retryTransient(ctx, func() error { return p.deliver(ctx) })
 		if p.member.isDisplaced(err) {
@@ -124,9 +130,18 @@ func (p *pullStream) deliver(ctx context.Context) error {
 		return err
 	}
 	p.subscription.Store(sub)
+	maxBytes := maxPullBytes
+	if p.tracksUnread(sub) {
+		maxBytes = min(maxBytes, p.window.room(time.Now()))
+	}
+	if maxBytes == 0 {
+		p.pollWindow(ctx)
+		return nil
+	}
+	onePerKey := sub.exactlyOnce() && library(p.client.Version).reordersWithExactlyOnce()
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member.name, PullSequence: p.member.sequence, Unpacked: true,
-		Client: p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream},
-		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxPullBytes),
+		Client: p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream, OnePerKey: onePerKey},
+		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, uint32(maxBytes)),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),
 		Detached:    &call.Detached{Lease: p.lease(), MaxInFlightBytes: uint64(max(p.first.GetMaxOutstandingBytes(), 0))}}
@@ -152,8 +167,13 @@ func (p *pullStream) deliver(ctx context.Context) error {
 	if current, err := s.resolveSubscription(ctx, name); err == nil && current.ID == sub.ID {
 		p.subscription.Store(current)
 	}
-	if err = p.send(&pubsubpb.StreamingPullResponse{ReceivedMessages: messages}); err == nil {
+	response := &pubsubpb.StreamingPullResponse{ReceivedMessages: messages}
+	if p.tracksUnread(sub) {
+		p.window.add(p.member.name, result.Delivery, proto.Size(response))
+	}
+	if err = p.send(response); err == nil {
 		p.unsent = nil
+		p.lastSend = time.Now()
 	}
 	return err
 }
@@ -213,6 +233,7 @@ func changedSetting(first, later *pubsubpb.StreamingPullRequest) string {
 
 // apply carries out the acks and deadline changes of a request.
 func (p *pullStream) apply(ctx context.Context, req *pubsubpb.StreamingPullRequest) error {
+	p.lastRequest.Store(new(time.Now()))
 	ids, seconds := req.GetModifyDeadlineAckIds(), req.GetModifyDeadlineSeconds()
 	if len(ids) != len(seconds) {
 		return model.Invalid("modify_deadline_seconds", "has %d entries for %d ack IDs", len(seconds), len(ids))
@@ -271,9 +292,7 @@ func (p *pullStream) retryInBackground(ctx context.Context, group *leaseGroup) {
 func retryTransient(ctx context.Context, try func() error) error {
 	err := try()
 	for start := time.Now(); transient(err) != nil && time.Since(start) < streamRetryTime; err = try() {
-		select {
-		case <-time.After(max(transient(err).RetryAfter, streamRetryPause)):
-		case <-ctx.Done():
+		if !sleep(ctx, max(transient(err).RetryAfter, streamRetryPause)) {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -89,12 +90,19 @@ func (c *testCase) create(partitions uint32, s *tapedeckv1.CreateSubscriptionReq
 }
 
 // publish stores messages that cycle through some keys. Their payloads have the form of a worker's.
-func (c *testCase) publish(keys, count int) {
+func (c *testCase) publish(keys, count int) { c.publishPadded(keys, count, 0) }
+
+// publishPadded adds some bytes to each message, as attributes.
+func (c *testCase) publishPadded(keys, count, bytes int) {
+	padding := map[string]string{}
+	for i := range bytes / 1000 {
+		padding[fmt.Sprint("padding", i)] = strings.Repeat("x", 1000)
+	}
 	p := must(c.admin.NewProducer(c.t.Context(), c.topic))(c.t)
 	id := c.random.Uint32()
 	for i := range count {
 		key := fmt.Appendf(nil, "k%03d", i%keys)
-		m := &client.Message{Key: key, Payload: fmt.Appendf(nil, "%s:%x:%d", key, id, i)}
+		m := &client.Message{Key: key, Payload: fmt.Appendf(nil, "%s:%x:%d", key, id, i), Attributes: padding}
 		check(c.t, p.PublishAsync(c.t.Context(), m, nil))
 	}
 	check(c.t, p.Close(c.t.Context()))

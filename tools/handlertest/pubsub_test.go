@@ -38,6 +38,15 @@ var pubsubCases = map[string]func(*testCase){
 
 // TestIntegrationPubsubHandlers runs Google's libraries. The seeds take turns at all three together, and each alone.
 func TestIntegrationPubsubHandlers(t *testing.T) {
+	installLibraries(t)
+	languages := [][]string{{"python"}, {"golang"}, {"node"}, {"python", "golang", "node"}}
+	eachRun(t, versions{nodes: *nodesFlag, isPubsub: true}, func(t *testing.T, r *run) {
+		r.languages = languages[r.seed%4]
+		r.playWithFailovers(t, pubsubCases)
+	})
+}
+
+func installLibraries(t *testing.T) {
 	for _, words := range [][]string{
 		{"sh", pubsubScript, "python", "install"},
 		{"sh", pubsubScript, "node", "install"},
@@ -49,11 +58,6 @@ func TestIntegrationPubsubHandlers(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", words, err, out)
 		}
 	}
-	languages := [][]string{{"python"}, {"golang"}, {"node"}, {"python", "golang", "node"}}
-	eachRun(t, versions{nodes: *nodesFlag, isPubsub: true}, func(t *testing.T, r *run) {
-		r.languages = languages[r.seed%4]
-		r.playWithFailovers(t, pubsubCases)
-	})
 }
 
 // pubsubEnvironment keeps the user's endpoints and credentials from Google's libraries, and turns off their search for
@@ -90,7 +94,7 @@ func (c *testCase) createThroughPubsub(exactlyOnce bool) {
 
 // pubsubNacks has a member nack while it has later messages of the key, and another one is waiting for work.
 func (c *testCase) pubsubNacks() {
-	c.balancer = startBalancer(c.t, c.cluster.Addresses())
+	c.balancer = startBalancer(c.t, c.cluster.Addresses(), 0)
 	c.createTopic(c.topic, 1)
 	c.createThroughPubsub(false)
 	for range 2 {
@@ -108,7 +112,7 @@ func (c *testCase) pubsubNacks() {
 //
 // No member is frozen, and nobody seeks: Google's libraries cannot stop a handler whose lease has ended.
 func (c *testCase) pubsubChurn(exactlyOnce bool) {
-	c.balancer = startBalancer(c.t, c.cluster.Addresses())
+	c.balancer = startBalancer(c.t, c.cluster.Addresses(), 0)
 	c.createTopic(c.topic, 4)
 	c.createThroughPubsub(exactlyOnce)
 	c.publish(12, 60)

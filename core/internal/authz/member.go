@@ -39,6 +39,9 @@ func ScopeMember(caller auth.Caller, c call.Client, random func() uint64) (call.
 	case *call.ChangeLeases:
 		v = new(*v)
 		c, member = v, &v.Member
+	case *call.ExtendUnread:
+		v = new(*v)
+		c, member = v, &v.Member
 	case *call.MemberHeartbeat:
 		v = new(*v)
 		c, member = v, &v.Member

@@ -15,9 +15,11 @@ const (
 	pubsubEndsOnLast   = "a key ends on its last message"
 	pubsubExactlyOnce  = "exactly one delivery is confirmed"
 	pubsubFlowControl  = "flow control survives a reconnect"
+	pubsubOnePerKey    = "a subscriber that reorders holds one message per key"
 	pubsubLosesNothing = "a subscriber handles every message"
 
 	probeSubscriberReconnects = "subscriber reconnects with leases"
+	probeUnreadExtended       = "stream extends unread messages"
 	probeAckRefused           = "exactly-once ack refused"
 )
 
@@ -83,7 +85,7 @@ func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
 }
 
 // checkReceived compares a delivery with the earlier ones that are not settled, and whose leases must last.
-func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
+func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 	w, m := p.run.World, p.messages[d.at]
 	if m == nil {
 		m = &subscribedMessage{key: d.key}
@@ -102,13 +104,17 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
 				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.at.Partition, d.at.Offset,
 					s.name, other.at.Partition, other.at.Offset)
 			}
+			if sameKey && s == by && q.Buffered.OnePerKey {
+				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.at.Partition, d.at.Offset,
+					other.at.Partition, other.at.Offset)
+			}
 			if s == by && (p.sub.Settings.KeyOrdered || !p.mayBeDeleted(other.at)) { // only key order keeps such a lease
 				own++
 			}
 		}
 	}
-	if by.kind == namedStream && own >= limit {
-		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, limit)
+	if by.kind == namedStream && own >= q.MaxInFlight {
+		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, q.MaxInFlight)
 	}
 }
 

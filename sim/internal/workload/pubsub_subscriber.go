@@ -22,6 +22,7 @@ const (
 
 // subscriber is a client library together with the listener's stream. It buffers what it receives, extends those
 // leases, handles each key's messages in order even after a nack, and sends its acks in batches, some of them late.
+// A stream's library sometimes stops reading, and the stream then extends the leases of what it has sent.
 type subscriber struct {
 	load  *pubsubLoad
 	world *world.World
@@ -30,12 +31,15 @@ type subscriber struct {
 	kind  subscriberKind
 	limit uint32
 	node  *world.Node
+	// onePerKey says that the library may reorder messages, like Node.js's with exactly-once delivery.
+	onePerKey bool
 
 	stream, sequence uint64
 	held             []*received // in order of arrival, until their handlers return
 	acks, nacks      []*received // for the next batch
 	settling         int         // acks and nacks without a result
 	frozenUntil      time.Duration
+	readsFrom        time.Duration // until then, responses wait in the connection
 }
 
 // received is one delivery of a message.
@@ -45,6 +49,7 @@ type received struct {
 	generation  model.Generation
 	delivery    uint64
 	leasedUntil time.Duration // at least
+	unread      bool
 	running     bool
 }
 
@@ -53,10 +58,12 @@ func (p *pubsubLoad) startSubscriber(number int) {
 	s := &subscriber{load: p, world: p.run.World, rand: p.run.World.Stream(name), name: name}
 	s.kind = random.Pick(s.rand, namedStream, namedStream, anonymousStream, unaryPulls)
 	s.limit = random.Pick[uint32](s.rand, 4, 16, 64)
+	s.onePerKey = s.kind == anonymousStream && p.exactlyOnce()
 	p.subscribers = append(p.subscribers, s)
 	s.connect()
 	s.every(100*time.Millisecond, s.flush)
 	s.every(pubsubLease/4, s.extend)
+	s.every(pubsubLease/4, s.extendUnread)
 }
 
 // every runs f at an interval, except while the process is frozen.
@@ -75,8 +82,9 @@ func (s *subscriber) every(interval time.Duration, f func()) {
 // sometimes is true once in n times, until the cluster is healed.
 func (s *subscriber) sometimes(n int) bool { return !s.load.run.healed && s.rand.IntN(n) == 0 }
 
-// connect opens a stream at any node. The response that the previous one awaits is lost.
+// connect opens a stream at any node. The previous one's pending and unread responses are lost.
 func (s *subscriber) connect() {
+	s.held = slices.DeleteFunc(s.held, func(d *received) bool { return d.unread })
 	if s.kind == namedStream && len(s.held) > 0 {
 		s.world.Probe(probeSubscriberReconnects)
 	}
@@ -94,6 +102,7 @@ func (s *subscriber) request() *call.Pull {
 	q := &call.Pull{Subscription: s.load.sub.Ref(), Member: model.MemberID(s.name), PullSequence: s.sequence,
 		MaxMessages: limit, MaxInFlight: limit, Wait: 500 * time.Millisecond,
 		Detached: &call.Detached{Lease: pubsubLease}, Buffered: call.Buffered{On: true}}
+	q.Buffered.OnePerKey = s.onePerKey && !s.load.run.healed
 	switch s.kind {
 	case namedStream:
 		q.Buffered.Stream = s.stream
@@ -142,23 +151,39 @@ func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.D
 		for _, view := range r.Batches {
 			for i, end := view.Span(r.From, r.To); i < end; i++ {
 				d := &received{at: call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)},
-					generation: result.Generation, delivery: result.Delivery, leasedUntil: leaseFrom(began)}
+					generation: result.Generation, delivery: result.Delivery, leasedUntil: leaseFrom(began), unread: true}
 				if key, _ := view.Entry(i); s.load.sub.Settings.KeyOrdered && key != keyless {
 					d.key = key
 				}
-				s.load.checkReceived(s, d, q.MaxInFlight)
+				s.load.checkReceived(s, d, q)
 				s.held = append(s.held, d)
 			}
 		}
 	}
+	s.read()
+}
+
+// read moves the stream's responses to the library's buffer, unless the library has stopped reading.
+func (s *subscriber) read() {
+	if s.world.Loop.Now < s.readsFrom {
+		return
+	}
+	for _, d := range s.held {
+		d.unread = false
+	}
 	s.startHandlers()
+	if s.kind != unaryPulls && s.sometimes(40) {
+		pause := s.rand.Between(pubsubLease, 3*pubsubLease)
+		s.readsFrom = s.world.Loop.Now + pause
+		s.world.Loop.After(pause, s.read)
+	}
 }
 
 // startHandlers runs the first buffered message of each key.
 func (s *subscriber) startHandlers() {
 	busy := map[uint32]bool{}
 	for _, d := range s.held {
-		if !d.running && !busy[d.key] {
+		if !d.unread && !d.running && !busy[d.key] {
 			d.running = true
 			s.world.Loop.After(s.handlerTime(), func() { s.handled(d) })
 		}
@@ -263,17 +288,34 @@ func refusalOf(result call.ClientResult, d *received) call.Refusal {
 }
 
 func (s *subscriber) extend() {
-	held, sent := slices.Clone(s.held), s.world.Loop.Now
-	if len(held) == 0 {
+	read := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return d.unread })
+	if len(read) > 0 {
+		s.changeLeases(read, pubsubLease, s.noteExtension(read))
+	}
+}
+
+func (s *subscriber) extendUnread() {
+	unread := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return !d.unread })
+	if len(unread) == 0 {
 		return
 	}
-	s.changeLeases(held, pubsubLease, func(ok bool) {
-		for _, d := range held {
+	s.world.Probe(probeUnreadExtended)
+	q := &call.ExtendUnread{Subscription: s.load.sub.Ref(), Member: s.request().Member,
+		Deliveries: slices.Compact(s.naming(unread).Deliveries), Extension: pubsubLease}
+	done := s.noteExtension(unread)
+	s.call(q, func(_ call.ClientResult, err *model.Error) { done(err == nil) })
+}
+
+// noteExtension returns the callback for an extension that is sent now.
+func (s *subscriber) noteExtension(deliveries []*received) func(ok bool) {
+	sent := s.world.Loop.Now
+	return func(ok bool) {
+		for _, d := range deliveries {
 			if ok && s.world.Loop.Now < d.leasedUntil { // so it cannot have expired before
 				d.leasedUntil = max(d.leasedUntil, leaseFrom(sent))
 			}
 		}
-	})
+	}
 }
 
 // changeLeases extends leases, or nacks them if by is 0, with the listener's calls.

@@ -15,6 +15,7 @@ var ownProbes = []string{
 	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
 	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"tail got a message", "subscriber reconnects with leases", "exactly-once ack refused",
+	"stream extends unread messages",
 	"kafka client follows a new leader", "lookup in a batch with LogAppendTime",
 	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
 	"final log has gaps from compaction", "scheduled message released", "scheduled message canceled",

@@ -1,0 +1,68 @@
+package pubsub
+
+import (
+	"context"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+// A stream's messages can wait for longer than a lease before the client reads them: on a slow link, and while a
+// library that is full has stopped reading. They would expire, and use up their attempts, without reaching a handler.
+// So the stream extends their leases until the library does. The library's extensions may arrive at any node, so only
+// the coordinator can tell what has been read.
+
+const (
+	// unreadInterval is well below 10 s, the shortest lease that Google's libraries ask for.
+	unreadInterval = 2 * time.Second
+	minWindowPoll  = 10 * time.Millisecond
+	// maxClientSilence ends the extensions for a client that is frozen or cut off behind a proxy. Google's libraries
+	// send a keepalive every 30 s.
+	maxClientSilence = 75 * time.Second
+)
+
+func (p *pullStream) tracksUnread(sub *subscription) bool {
+	return sub.buffered && library(p.client.Version).extendsOnReceipt(p.first.GetClientId())
+}
+
+// keepExtendingUnread runs until the stream ends. It has its own goroutine, because pulls and sends can block.
+func (p *pullStream) keepExtendingUnread(ctx context.Context) {
+	for sleep(ctx, unreadInterval) {
+		p.extendUnread(ctx)
+	}
+}
+
+// extendUnread also removes from the window what has been read. The next call makes up for a failed one.
+func (p *pullStream) extendUnread(ctx context.Context) {
+	member, deliveries := p.window.unread()
+	if len(deliveries) == 0 {
+		return
+	}
+	extend := &call.ExtendUnread{Subscription: p.subscription.Load().Ref(), Member: member, Deliveries: deliveries}
+	if time.Since(*p.lastRequest.Load()) < maxClientSilence {
+		extend.Extension = p.lease()
+	}
+	ctx, cancel := context.WithTimeout(ctx, unreadInterval)
+	defer cancel()
+	if result, err := submit[*call.UnreadExtended](ctx, p.server, extend); err == nil {
+		p.window.noteRead(deliveries, result.Deliveries, time.Now())
+	}
+}
+
+// pollWindow pauses, and then learns what the client has read. The longer the window is full, the longer it pauses.
+func (p *pullStream) pollWindow(ctx context.Context) {
+	pause := time.Since(p.lastSend) / 4
+	if sleep(ctx, min(max(pause, minWindowPoll), unreadInterval)) {
+		p.extendUnread(ctx)
+	}
+}
+
+// sleep reports whether the whole time has passed.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

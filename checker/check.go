@@ -384,6 +384,8 @@ func (j *judge) readOps() {
 			j.readLostPull(op)
 		case op.Leave != nil && op.maybe():
 			j.readLeave(op)
+		case op.Drain != nil && op.maybe():
+			j.readDrain(op)
 		case op.Extend != nil && op.done():
 			sp := j.subPart(op.Extend.Subscription, op.Extend.Partition)
 			sp.extended = append(sp.extended, at)

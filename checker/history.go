@@ -57,6 +57,7 @@ type Op struct {
 	Extend        *Extend        `json:"extend,omitempty"`
 	Create        *Create        `json:"create,omitempty"`
 	Delete        *Delete        `json:"delete,omitempty"`
+	Drain         *Drain         `json:"drain,omitempty"`
 }
 
 type (
@@ -137,10 +138,19 @@ type (
 
 		Cursor model.Offset `json:"cursor"` // result
 	}
-	// Leave ends a member's session, or starts that by returning the messages that it will not handle.
+	// Leave ends a member's session.
 	Leave struct {
 		Subscription string         `json:"subscription"`
 		Member       model.MemberID `json:"member"`
+	}
+	// Drain returns deliveries of one partition that a stopping member has not started, in shared mode. They use no
+	// attempt. The member keeps its session and its other leases.
+	Drain struct {
+		Subscription string          `json:"subscription"`
+		Member       model.MemberID  `json:"member"`
+		Partition    model.Partition `json:"partition"`
+		Delivery     uint64          `json:"delivery"`
+		Offsets      []model.Offset  `json:"offsets"`
 	}
 	// Extend gives the holder of a message more time, when members share: its lease
 	// begins anew.
@@ -284,6 +294,8 @@ func (op *Op) Kind() string {
 		return "nack"
 	case op.Leave != nil:
 		return "leave"
+	case op.Drain != nil:
+		return "drain"
 	case op.Extend != nil:
 		return "extend"
 	case op.Seek != nil:
@@ -364,7 +376,7 @@ func (op *Op) validate() error {
 	set := 0
 	for _, there := range [...]bool{op.Publish != nil, op.Fetch != nil, op.Pull != nil, op.Ack != nil,
 		op.Nack != nil, op.Leave != nil, op.Extend != nil, op.Seek != nil, op.Describe != nil, op.DescribeTopic != nil,
-		op.OpenProducer != nil, op.Create != nil, op.Delete != nil} {
+		op.OpenProducer != nil, op.Create != nil, op.Delete != nil, op.Drain != nil} {
 		if there {
 			set++
 		}

@@ -53,6 +53,8 @@ type subPart struct {
 	nacks   []nackAt
 
 	extended []int32 // extensions that were answered, in order of calls
+
+	drained map[drainedLease]Moment // the first call of a drain that names it
 }
 
 type seekAt struct {

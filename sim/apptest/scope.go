@@ -167,6 +167,8 @@ func subject(op *checker.Op) string {
 		return op.Describe.Subscription
 	case op.Leave != nil:
 		return op.Leave.Subscription
+	case op.Drain != nil:
+		return op.Drain.Subscription
 	case op.Extend != nil:
 		return op.Extend.Subscription
 	case op.Create != nil:

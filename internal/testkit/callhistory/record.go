@@ -82,9 +82,9 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 	case *call.LeaveSubscription:
 		i := r.begin(client, checker.Op{Leave: &checker.Leave{Subscription: c.Subscription, Member: c.Member}})
 		return func(_ call.ClientResult, err *model.Error) { r.end(i, err) }
-	case *call.MemberHeartbeat: // a drain is the start of a leave, and returns messages in the same way
-		if drain := c.Report.Drain; drain != nil && len(drain.Unstarted) > 0 {
-			return r.Invoke(client, &call.LeaveSubscription{Subscription: c.Subscription, Member: c.Member}, partitions)
+	case *call.MemberHeartbeat:
+		if c.Report.Drain != nil {
+			return r.drain(client, c)
 		}
 	case *call.ExtendLease: // of several messages the answer speaks of some
 		if len(c.Offsets) == 1 && len(c.Deliveries) == 1 && c.Extension == 0 {
@@ -309,6 +309,32 @@ func (r *Recorder) nack(client checker.ClientID, c *call.Nack) Respond {
 	}
 	return func(_ call.ClientResult, err *model.Error) {
 		if len(ops) > 1 && err != nil {
+			err = model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0, "%v", err)
+		}
+		for _, i := range ops {
+			r.end(i, err)
+		}
+	}
+}
+
+// drain notes the messages that a heartbeat returns, with one operation for each run of a partition and a delivery.
+func (r *Recorder) drain(client checker.ClientID, c *call.MemberHeartbeat) Respond {
+	report := c.Report.Drain
+	if len(report.Deliveries) != len(report.Unstarted) { // the coordinator refuses it
+		return func(call.ClientResult, *model.Error) {}
+	}
+	var ops []int
+	var run *checker.Drain
+	for i, o := range report.Unstarted {
+		delivery := report.Deliveries[i]
+		if run == nil || run.Partition != o.Partition || run.Delivery != delivery {
+			run = &checker.Drain{Subscription: c.Subscription, Member: c.Member, Partition: o.Partition, Delivery: delivery}
+			ops = append(ops, r.begin(client, checker.Op{Drain: run}))
+		}
+		run.Offsets = append(run.Offsets, o.Offset)
+	}
+	return func(_ call.ClientResult, err *model.Error) {
+		if err != nil { // the coordinator returns the messages before it stores the extension, which can still be refused
 			err = model.Reasoned(model.Unavailable, model.ReasonUnknownOutcome, 0, "%v", err)
 		}
 		for _, i := range ops {

@@ -122,7 +122,6 @@ type Consumer struct {
 	empties   int        // pulls in a row that brought nothing and did not wait
 	sequence  uint64     // of the pull under way or next, from 1
 	restart   bool       // the next pull is 1 again: from the cursors
-	strays    model.Mono // until then a pull given up may still reach a coordinator
 	begun     bool       // Poll was called
 	ousted    bool       // the member is not this consumer's: nothing may keep its session alive, or end it
 	beat      task
@@ -161,6 +160,8 @@ type Consumer struct {
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
 	gaveUpAck bool // while leaving
+	// mayHaveStray says that a pull with an unknown outcome, or one of an earlier process, may reach a coordinator.
+	mayHaveStray bool
 	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
 	firstPulledAt model.Mono
 	droppedAtPull uint64 // pulls at the last Drop
@@ -210,6 +211,7 @@ func NewConsumer(cfg ConsumerConfig) *Consumer {
 		cfg: cfg, backoff: newBackoff(cfg.MinBackoff, cfg.MaxBackoff, cfg.Seed), member: cfg.Member,
 		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never, pullSize: newPullSize(cfg.MaxBytes),
 		cancelAt: model.Never, nackings: rand.New(rand.NewPCG(cfg.Seed, 0x6e61636b)).Uint64() >> 1,
+		mayHaveStray: cfg.Member != "" && !cfg.MemberIsNew,
 	}
 }
 
@@ -372,9 +374,6 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	var sends []Send
 	if !c.begun {
 		c.begun, c.lastBeat = true, now
-		if c.cfg.Member != "" && !c.cfg.MemberIsNew {
-			c.expectStray(now)
-		}
 	}
 	if c.left || (c.fatal != nil && !c.leaving) {
 		return nil

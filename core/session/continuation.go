@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -86,16 +85,14 @@ func (c *Consumer) accept(t *track, generation model.Generation, r *call.PulledR
 	c.buffer.push(ds)
 }
 
-// strayTime is how long an abandoned pull may still reach a coordinator.
-const strayTime = time.Minute
-
 // noContinuation is an After that no consumer has reached.
 const noContinuation = model.Offset(math.MaxUint64)
 
 // assumeContinuations stands in for a cluster below version 6, which does not say what a response continues. It assumes
 // the worst that the consumer cannot rule out.
 func (c *Consumer) assumeContinuations(now model.Mono, r *decodedPull) (out []call.Continuation) {
-	mayFollowStray := c.sequence > 1 && now < c.strays
+	// No time limit applies: a frozen node or proxy can pass an abandoned pull on at any time.
+	mayFollowStray := c.sequence > 1 && c.mayHaveStray
 	for i := range r.Ranges {
 		t := c.track(r.Ranges[i].Partition)
 		if i > 0 && r.Ranges[i-1].Partition == t.partition {

@@ -81,6 +81,8 @@ func (s *deliveryScript) step(words []string) {
 	}
 	switch words[0] {
 	case "named":
+	case "later":
+		s.now = s.now.Add(2 * time.Minute)
 	case "pull", "next":
 		s.pull(words)
 	case "gets":

@@ -118,7 +118,7 @@ func (c *Consumer) advanceOverlap(now model.Mono) {
 		}
 		o.ahead = slices.Delete(o.ahead, 0, 1)
 		if !follows {
-			c.discard(now, &a)
+			c.discard(&a)
 			continue
 		}
 		c.pull.id, c.pulling, o.credit = a.id, a.number, a.credit
@@ -133,11 +133,11 @@ func (c *Consumer) advanceOverlap(now model.Mono) {
 }
 
 // discard drops the outcome of a pull. If it was served, the coordinator is ahead of the consumer.
-func (c *Consumer) discard(now model.Mono, a *aheadPull) {
+func (c *Consumer) discard(a *aheadPull) {
 	if r, ok := c.Decode(a.result).(*decodedPull); a.err == nil && ok && r.Declined {
 		return
 	}
 	if c.restart = true; a.err != nil && judge(a.err) == open {
-		c.expectStray(now)
+		c.mayHaveStray = true
 	}
 }

@@ -63,7 +63,7 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 		c.fatal = err
 		c.Drop()
 	case judge(err) == open:
-		c.expectStray(now)
+		c.mayHaveStray = true
 	}
 }
 
@@ -75,11 +75,6 @@ func (c *Consumer) checkSubscription(r *decodedPull) *model.Error {
 	c.recreated, c.member = true, r.Member
 	return model.Errorf(model.NotFound, "subscription %s was deleted and created again; subscribe again",
 		c.cfg.Subscription)
-}
-
-// expectStray notes that a pull with an unknown outcome may still reach a coordinator.
-func (c *Consumer) expectStray(now model.Mono) {
-	c.strays = now.Add(strayTime)
 }
 
 // arrivalTime is how long a pull is given to reach the coordinator before it is

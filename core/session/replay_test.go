@@ -198,7 +198,7 @@ func TestNoAckPassesAnUnprocessedMessage(t *testing.T) {
 		co.states = rapid.Bool().Draw(t, "states")
 		co.overlaps = rapid.Bool().Draw(t, "overlaps")
 		r := newReplayRig(co, ConsumerConfig{
-			// For its first minute, a member with a fixed name expects pulls of an earlier process.
+			// A member with a fixed name expects pulls of an earlier process.
 			Member:      rapid.SampledFrom([]model.MemberID{"m1", ""}).Draw(t, "member"),
 			MaxMessages: rapid.Uint32Range(1, 8).Draw(t, "pull size"),
 			MaxBuffered: 24,
@@ -239,19 +239,13 @@ func (r *replayRig) step(t *rapid.T) {
 	case "other member joins":
 		r.co.generation++
 	case "wait":
-		r.wait(rapid.SampledFrom([]time.Duration{time.Second, 4 * time.Second, strayTime}).Draw(t, "duration"))
+		r.now = r.now.Add(rapid.SampledFrom([]time.Duration{time.Second, 4 * time.Second, time.Hour}).Draw(t, "duration"))
 	default:
 		if len(r.inFlight) > 0 {
 			r.rangeSize = model.Offset(rapid.IntRange(0, 3).Draw(t, "range size"))
 			r.decide(r.inFlight[rapid.IntRange(0, len(r.inFlight)-1).Draw(t, "request")], action)
 		}
 	}
-}
-
-// wait advances the clock. Abandoned requests are lost meanwhile, because none may outlive strayTime.
-func (r *replayRig) wait(d time.Duration) {
-	r.now = r.now.Add(d)
-	r.inFlight = slices.DeleteFunc(r.inFlight, func(e *exchange) bool { return e.abandoned })
 }
 
 func (r *replayRig) decide(e *exchange, action string) {

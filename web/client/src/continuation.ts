@@ -8,8 +8,6 @@ import type { Continuation, PullResponse } from "./api.js";
 import type { Leases } from "./leases.js";
 import type { Ownership } from "./ownership.js";
 
-/** How long an abandoned pull may still reach a coordinator. */
-const strayMs = 60_000;
 /** An `after` that no member has reached. */
 const noContinuation = 2n ** 64n;
 
@@ -34,7 +32,7 @@ export class PullSequence {
   #pulls = 0;
   /** The pulls up to this number belong to a session that has ended. */
   #droppedAtPull = 0;
-  #strayUntil = 0;
+  #mayHaveStray = false;
 
   constructor(leases: Leases, ownership: Ownership, unanswered: Unanswered) {
     this.#leases = leases;
@@ -64,7 +62,7 @@ export class PullSequence {
 
   /** Notes that a pull with an unknown outcome may still reach a coordinator. */
   expectStray(): void {
-    this.#strayUntil = performance.now() + strayMs;
+    this.#mayHaveStray = true;
   }
 
   noteAck(partition: number): void {
@@ -114,7 +112,8 @@ export class PullSequence {
    */
   #assume(partition: number, from: bigint, generation: bigint): Stated {
     const position = this.#leases.position(partition);
-    const mayFollowStray = this.#sequence > 1n && performance.now() < this.#strayUntil;
+    // No time limit applies: a frozen node or proxy can pass an abandoned pull on at any time.
+    const mayFollowStray = this.#sequence > 1n && this.#mayHaveStray;
     const { fence, nackSequence } = position;
     const assumed = { partition, fence, nackSequence, after: mayFollowStray ? from : 0n };
     // A new generation may mean a seek. That makes no difference to an idle partition, and the others wait for the

@@ -26,6 +26,9 @@ interface Call {
 const fenced = () => Object.assign(new TapedeckError(Code.FailedPrecondition, "fenced"), { reason: "FENCED" });
 const turn = () => new Promise((resolve) => setTimeout(resolve, 1));
 
+/** What the `later` step has added to `performance.now`. */
+let clockAheadMs = 0;
+
 /** Parses P:FIRST-LAST or P:. */
 function parseRange(text: string) {
   const [partition, first, last] = text.split(/[:-]/).map(Number);
@@ -77,6 +80,9 @@ class Script {
     const lease = this.#taken.get(words[0]?.replace(":", "@") ?? "")!;
     switch (verb) {
       case "named":
+        return;
+      case "later":
+        clockAheadMs += 120_000;
         return;
       case "next":
         return expect(this.#open.get("pull")?.request.pullSequence).toBe(BigInt(words[0]!));
@@ -159,21 +165,31 @@ class Script {
 const table = readFileSync(new URL("../../../core/session/testdata/deliveries.txt", import.meta.url), "utf8");
 const cases = table.split("\ncase ").slice(1);
 
+async function runCase(block: string): Promise<void> {
+  const [title, ...lines] = block.trim().split("\n");
+  const script = new Script(lines[0] === "named");
+  try {
+    for (const line of lines) {
+      await script.settle();
+      await script.step(line.split(" ")).catch((cause) => {
+        throw new Error(`${title}: ${line}`, { cause });
+      });
+    }
+  } finally {
+    await script.close();
+  }
+}
+
 test("stale deliveries are treated as in the Go client", async () => {
-  await Promise.all(
-    cases.map(async (block) => {
-      const [title, ...lines] = block.trim().split("\n");
-      const script = new Script(lines[0] === "named");
-      try {
-        for (const line of lines) {
-          await script.settle();
-          await script.step(line.split(" ")).catch((cause) => {
-            throw new Error(`${title}: ${line}`, { cause });
-          });
-        }
-      } finally {
-        await script.close();
-      }
-    }),
-  );
+  const movesClock = (block: string) => block.includes("\nlater\n");
+  await Promise.all(cases.filter((block) => !movesClock(block)).map(runCase));
+
+  // All members share the clock, so these cases run one at a time.
+  const realNow = performance.now.bind(performance);
+  performance.now = () => realNow() + clockAheadMs;
+  try {
+    for (const block of cases.filter(movesClock)) await runCase(block);
+  } finally {
+    performance.now = realNow;
+  }
 });

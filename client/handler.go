@@ -89,17 +89,12 @@ func (h *handler) close() {
 // stored in room, which must be as long. mu is held. If there are any messages, startCall has unlocked it, and the
 // caller must end the call.
 func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedOut) []handedOut {
-	for len(ds) > 0 && h.parent.Err() == nil && !s.stopping && s.s.Err() == nil {
+	for len(ds) > 0 && s.startsCalls(h) {
 		var admitted []handedOut
 		admitted, ds = s.admit(h, ds, room)
 		if len(admitted) > 0 {
 			s.releaseAfterStart(h)
-			for i := range admitted {
-				admitted[i].m.deliver(s.topic, admitted[i].r.d)
-			}
-			if s.c.cfg.observe != nil {
-				s.observeCall(h, admitted)
-			}
+			s.prepareCall(h, admitted)
 			return admitted
 		}
 		if len(ds) > 0 {
@@ -113,6 +108,21 @@ func (s *Subscriber) startCall(h *handler, ds []session.Delivery, room []handedO
 		}
 	}
 	return nil
+}
+
+// startsCalls reports whether neither the handler nor the subscriber is ending. mu is held.
+func (s *Subscriber) startsCalls(h *handler) bool {
+	return h.parent.Err() == nil && !s.stopping && s.s.Err() == nil
+}
+
+// prepareCall fills in the messages of a call that has started. mu is not held.
+func (s *Subscriber) prepareCall(h *handler, messages []handedOut) {
+	for i := range messages {
+		messages[i].m.deliver(s.topic, messages[i].r.d)
+	}
+	if s.c.cfg.observe != nil {
+		s.observeCall(h, messages)
+	}
 }
 
 func (s *Subscriber) observeCall(h *handler, messages []handedOut) {
@@ -155,10 +165,7 @@ func (s *Subscriber) admit(h *handler, ds []session.Delivery, room []handedOut) 
 			}
 			return nil, append(waiting, ds[i:]...)
 		case session.Admitted:
-			out := &room[count]
-			out.r.callScope, out.r.d = h.scope, &ds[i]
-			out.r.index = int32(count)
-			out.m.from = &out.r
+			room[count].bind(h.scope, &ds[i], count)
 			count++
 		case session.Skipped:
 			hasSkipped = true
@@ -317,6 +324,14 @@ type receipt struct {
 type handedOut struct {
 	m Message
 	r receipt
+}
+
+// bind makes out the message at an index of a call.
+func (out *handedOut) bind(scope *callScope, d *session.Delivery, index int) {
+	out.r.callScope = scope
+	out.r.d = d
+	out.r.index = int32(index)
+	out.m.from = &out.r
 }
 
 // noteSettled precedes the message's ack or nack. Subscriber.mu is held.

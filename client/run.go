@@ -152,7 +152,15 @@ func (r *run) start(ctx context.Context) error {
 // worker is one goroutine of a run.
 type worker struct {
 	handler
-	rest task // what follows the call in progress
+	rest task        // what follows the call in progress
+	room []handedOut // for the messages of rest
+}
+
+// pop removes the first deliveries from the worker's task. Subscriber.mu is held.
+func (w *worker) pop(n int) ([]session.Delivery, []handedOut) {
+	ds, room := w.rest.ds[:n], w.room[:n]
+	w.rest.ds, w.room = w.rest.ds[n:], w.room[n:]
+	return ds, room
 }
 
 // work handles tasks until the scheduler is closed. An abandoned worker leaves its place in r.workers to its successor.
@@ -179,26 +187,27 @@ func (r *run) work(first task) {
 
 // finishTask handles the rest of a worker's task. It returns false if the worker was abandoned meanwhile.
 func (r *run) finishTask(w *worker) bool {
-	room := make([]handedOut, len(w.rest.ds))
+	w.room = make([]handedOut, len(w.rest.ds))
 	r.s.mu.Lock()
 	for len(w.rest.ds) > 0 && !w.abandoned {
 		n := 1
 		if r.batch != nil {
 			n = len(w.rest.ds)
 		}
-		ds := w.rest.ds[:n]
-		w.rest.ds = w.rest.ds[n:]
-		ds = r.handle(w, ds, room[:n])
+		ds, room := w.pop(n)
+		ds = r.handle(w, ds, room)
 		for len(ds) > 0 {
 			ds = r.handle(w, ds, make([]handedOut, len(ds)))
 		}
-		room = room[n:]
 	}
 	r.s.settle()
+	// An idle worker must not keep its last messages in memory.
+	w.room = nil
 	return !w.abandoned // it is set only during a call
 }
 
-// handle makes one call, and returns the deliveries that need another. Subscriber.mu is held, except during the call.
+// handle makes one call, and those that startNextCall lets follow. It returns the deliveries of the last call that need
+// another. Subscriber.mu is held, except during the calls.
 func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again []session.Delivery) {
 	s := r.s
 	messages := s.startCall(&w.handler, ds, room)
@@ -211,7 +220,14 @@ func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again 
 			r.workerExited(w)
 		}
 	}()
-	err := r.call(messages[0].r.ctx, messages)
+	var err error
+	for len(messages) > 0 {
+		err = r.call(messages[0].r.ctx, messages)
+		if err != nil {
+			break
+		}
+		messages = s.startNextCall(w)
+	}
 	outcome, failure := callSucceeded, ""
 	if err != nil {
 		outcome, failure = callFailed, errorText(err)
@@ -227,6 +243,35 @@ func (r *run) handle(w *worker, ds []session.Delivery, room []handedOut) (again 
 		s.mu.Lock()
 	}
 	return again
+}
+
+// startNextCall is endCall of a successful call and startCall for the worker's next message in one step, which a
+// backlog of an ordered partition usually allows. If it returns no message, it has changed nothing. mu is not held.
+func (s *Subscriber) startNextCall(w *worker) []handedOut {
+	if len(w.rest.ds) == 0 || s.cfg.session.Shared { // a batch leaves no rest
+		return nil
+	}
+	s.mu.Lock()
+	isRunning := !w.abandoned && !w.interrupted && !w.messages[0].r.told
+	if !isRunning || !s.startsCalls(&w.handler) || s.assignment.delays(w.rest.ds[:1]) {
+		s.mu.Unlock()
+		return nil
+	}
+	// A clock reading cannot serve two messages: the process may have been paused beyond the end of its session.
+	now, finished := s.c.now(), &w.messages[0].r
+	pollAt, ok := s.s.StartNext(now, finished.d, &w.rest.ds[0])
+	if !ok {
+		s.mu.Unlock()
+		return nil
+	}
+	finished.noteSettled(true)
+	ds, messages := w.pop(1)
+	messages[0].bind(w.scope, &ds[0], 0)
+	w.messages, w.started, w.settled = messages, now, nil
+	// The loop already wakes up for the limits of the previous call, and those of this one are not earlier.
+	s.unlockAndWake(pollAt)
+	s.prepareCall(&w.handler, messages)
+	return messages
 }
 
 // workerExited follows a panic, which ends the process, or runtime.Goexit, which ends the run.

@@ -154,6 +154,9 @@ func (s *Subscriber) schedule(ctx context.Context, q *scheduler) error {
 		}
 		for len(ds) > 0 {
 			key, n := s.cfg.orderKey(&ds[0], batched), 1
+			if s.cfg.concurrency <= 1 { // all messages have one key
+				n = len(ds)
+			}
 			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], batched) == key {
 				n++
 			}

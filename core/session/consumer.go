@@ -204,6 +204,11 @@ type handed struct {
 	processed bool
 }
 
+// isOpen reports whether h is that delivery, and is not processed.
+func (h *handed) isOpen(d *Delivery) bool {
+	return h.offset == d.Offset && h.pull == d.pull && !h.processed
+}
+
 // NewConsumer makes a consumer; its first Poll pulls.
 func NewConsumer(cfg ConsumerConfig) *Consumer {
 	cfg = cfg.withDefaults()
@@ -242,18 +247,17 @@ func (c *Consumer) Take(limit int) []Delivery {
 	if limit <= 0 || limit > c.buffer.count {
 		limit = c.buffer.count
 	}
-	out := c.buffer.pop(limit)
 	if c.cfg.Shared {
-		return out
+		return c.buffer.pop(limit)
 	}
-	var t *track
-	for i := range out {
-		if t == nil || t.partition != out[i].Partition {
-			t = c.tracks[out[i].Partition]
-		}
-		t.processing++
+	// Each run is a part of one range, and so of one partition.
+	for i, left := 0, limit; left > 0; i++ {
+		run := c.buffer.runs[i]
+		n := min(left, len(run))
+		c.tracks[run[0].Partition].processing += n
+		left -= n
 	}
-	return out
+	return c.buffer.pop(limit)
 }
 
 // Skipped returns the ranges the broker said were lost to retention before this
@@ -442,6 +446,9 @@ func (c *Consumer) Next() model.Mono {
 }
 
 func (c *Consumer) pullReady() model.Mono {
+	if c.pull.id != 0 { // the usual case, which Next meets after each message
+		return model.Never
+	}
 	if c.leaving || c.fatal != nil || !c.isBufferLow() || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
 		len(c.overlap.ahead) > 0 ||
 		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile

@@ -129,7 +129,7 @@ func (t *track) open(d *Delivery) int {
 			return cmp.Compare(h.offset, o)
 		})
 	}
-	if !ok || t.handed[i].pull != d.pull || t.handed[i].processed {
+	if !ok || !t.handed[i].isOpen(d) {
 		return -1
 	}
 	return i

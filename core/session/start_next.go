@@ -1,0 +1,38 @@
+package session
+
+import "github.com/tapedeck/tapedeck/core/model"
+
+// StartNext is Processed of a running message and Start of the following one, at a fraction of their cost. It applies
+// while nothing happens to an ordered partition but that its messages are handled in turn. Otherwise it returns false
+// and changes nothing, and the driver makes the two calls.
+//
+// If it returns true, next is running with the HandlerDeadline of finished, and there is no new AssignmentChange.
+// The driver must call Poll by pollAt, or by the earlier result of Next.
+func (c *Consumer) StartNext(now model.Mono, finished, next *Delivery) (pollAt model.Mono, ok bool) {
+	isSameRun := finished.Partition == next.Partition && finished.Generation == next.Generation
+	if c.cfg.Shared || !finished.running || !isSameRun {
+		return 0, false
+	}
+	// These need a look at each message.
+	if len(c.watches) > 0 || len(c.handlers.skipped) > 0 || c.drain != nil {
+		return 0, false
+	}
+	o := c.handlers.of(next.Partition)
+	isSettled := o.owned && o.handover == 0 && next.Generation >= o.fence
+	if !isSettled || now >= c.handlers.validUntil {
+		return 0, false
+	}
+	t := c.findTrack(next.Partition)
+	if len(t.handed) < 2 || !t.handed[0].isOpen(finished) || !t.handed[1].isOpen(next) {
+		return 0, false
+	}
+
+	// The partition's number of running messages stays the same.
+	finished.running = false
+	next.running = true
+	t.processing--
+	c.unhold(finished)
+	t.handed[0].processed = true
+	c.advance(now, t)
+	return min(c.ackReady(), c.pullReady(), c.aheadReady()), true
+}

@@ -122,7 +122,6 @@ type Consumer struct {
 	empties   int        // pulls in a row that brought nothing and did not wait
 	sequence  uint64     // of the pull under way or next, from 1
 	restart   bool       // the next pull is 1 again: from the cursors
-	strays    model.Mono // until then a pull given up may still reach a coordinator
 	begun     bool       // Poll was called
 	ousted    bool       // the member is not this consumer's: nothing may keep its session alive, or end it
 	beat      task
@@ -161,6 +160,8 @@ type Consumer struct {
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
 	gaveUpAck bool // while leaving
+	// mayHaveStray says that a pull with an unknown outcome, or one of an earlier process, may reach a coordinator.
+	mayHaveStray bool
 	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
 	firstPulledAt model.Mono
 	droppedAtPull uint64 // pulls at the last Drop
@@ -203,6 +204,11 @@ type handed struct {
 	processed bool
 }
 
+// isOpen reports whether h is that delivery, and is not processed.
+func (h *handed) isOpen(d *Delivery) bool {
+	return h.offset == d.Offset && h.pull == d.pull && !h.processed
+}
+
 // NewConsumer makes a consumer; its first Poll pulls.
 func NewConsumer(cfg ConsumerConfig) *Consumer {
 	cfg = cfg.withDefaults()
@@ -210,6 +216,7 @@ func NewConsumer(cfg ConsumerConfig) *Consumer {
 		cfg: cfg, backoff: newBackoff(cfg.MinBackoff, cfg.MaxBackoff, cfg.Seed), member: cfg.Member,
 		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never, pullSize: newPullSize(cfg.MaxBytes),
 		cancelAt: model.Never, nackings: rand.New(rand.NewPCG(cfg.Seed, 0x6e61636b)).Uint64() >> 1,
+		mayHaveStray: cfg.Member != "" && !cfg.MemberIsNew,
 	}
 }
 
@@ -240,18 +247,17 @@ func (c *Consumer) Take(limit int) []Delivery {
 	if limit <= 0 || limit > c.buffer.count {
 		limit = c.buffer.count
 	}
-	out := c.buffer.pop(limit)
 	if c.cfg.Shared {
-		return out
+		return c.buffer.pop(limit)
 	}
-	var t *track
-	for i := range out {
-		if t == nil || t.partition != out[i].Partition {
-			t = c.tracks[out[i].Partition]
-		}
-		t.processing++
+	// Each run is a part of one range, and so of one partition.
+	for i, left := 0, limit; left > 0; i++ {
+		run := c.buffer.runs[i]
+		n := min(left, len(run))
+		c.tracks[run[0].Partition].processing += n
+		left -= n
 	}
-	return out
+	return c.buffer.pop(limit)
 }
 
 // Skipped returns the ranges the broker said were lost to retention before this
@@ -372,9 +378,6 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	var sends []Send
 	if !c.begun {
 		c.begun, c.lastBeat = true, now
-		if c.cfg.Member != "" && !c.cfg.MemberIsNew {
-			c.expectStray(now)
-		}
 	}
 	if c.left || (c.fatal != nil && !c.leaving) {
 		return nil
@@ -443,6 +446,9 @@ func (c *Consumer) Next() model.Mono {
 }
 
 func (c *Consumer) pullReady() model.Mono {
+	if c.pull.id != 0 { // the usual case, which Next meets after each message
+		return model.Never
+	}
 	if c.leaving || c.fatal != nil || !c.isBufferLow() || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
 		len(c.overlap.ahead) > 0 ||
 		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile

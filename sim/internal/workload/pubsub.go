@@ -203,6 +203,9 @@ func (r *Runner) checkSubscribed() {
 				continue
 			case p.exactlyOnce() && m.confirmed == 0:
 				r.World.Violate(pubsubExactlyOnce, "%d@%d is acked, but no ack was confirmed", at.Partition, at.Offset)
+			case m.key != 0 && m.succeeded < m.latest:
+				r.World.Violate(pubsubEndsOnLast, "%d@%d is acked, but the handler of its last delivery did not succeed",
+					at.Partition, at.Offset)
 			case m.key != 0 && previous[m.key] != nil && previous[m.key].succeeded > m.succeeded:
 				r.World.Violate(pubsubEndsOnLast, "%d@%d was not handled again after the previous message of its key",
 					at.Partition, at.Offset)

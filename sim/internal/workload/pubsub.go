@@ -45,6 +45,8 @@ type subscribedMessage struct {
 	latest    uint64 // the last delivery that was received
 	succeeded uint64 // the last one whose handler succeeded
 	confirmed uint64 // the one whose ack was confirmed, with exactly-once delivery
+	// lateAck is a try of an ack that the network holds back until the message is delivered again.
+	lateAck *call.Ack
 }
 
 func (r *Runner) startPubSub() {

@@ -157,6 +157,7 @@ func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.D
 				}
 				s.load.checkReceived(s, d, q)
 				s.held = append(s.held, d)
+				s.sendLateAck(s.load.messages[d.at])
 			}
 		}
 	}
@@ -256,6 +257,11 @@ func (s *subscriber) ack(deliveries []*received) {
 	if s.sometimes(2) { // a try that the client has given up arrives after its retry
 		s.world.Loop.After(s.rand.Between(0, pubsubLease/2), func() { s.call(q, func(call.ClientResult, *model.Error) {}) })
 	}
+	if s.sometimes(2) {
+		for _, d := range deliveries {
+			s.load.messages[d.at].lateAck = q
+		}
+	}
 	s.call(q, func(result call.ClientResult, err *model.Error) {
 		var again []*received
 		for _, d := range deliveries {
@@ -274,6 +280,13 @@ func (s *subscriber) ack(deliveries []*received) {
 			s.world.Loop.After(300*time.Millisecond, func() { s.ack(again) })
 		}
 	})
+}
+
+func (s *subscriber) sendLateAck(m *subscribedMessage) {
+	if m.lateAck != nil {
+		s.call(m.lateAck, func(call.ClientResult, *model.Error) {})
+		m.lateAck = nil
+	}
 }
 
 func refusalOf(result call.ClientResult, d *received) call.Refusal {

@@ -25,16 +25,24 @@ type Tail struct {
 	OnSkipped func(partition uint32, from, to uint64)
 	// OnTrouble, if set, gets the errors that are retried: a broken stream, or an unavailable partition.
 	OnTrouble func(error)
+	// OnCaughtUp, if set, is called once, when Messages has yielded every message that was published before
+	// Client.Tail was called. Like the request's Last and StopAtEnd, it needs a node of release 0.6.0 or later.
+	OnCaughtUp func()
 
 	client    *Client
 	request   *tapedeckv1.TailRequest // without its start
 	topicID   uint64
 	positions []*tapedeckv1.TailPosition // by partition; they are replaced, never changed
 	hasWarned bool                       // the last response had a warning
+	last      uint32                     // messages by which the positions have yet to move back
+
+	hasCaughtUp bool
+	isSupported bool // some node has had the features of release 0.6.0
 }
 
 // Tail finds the start of a reader, which by default is the end of the topic. Tail.Messages then yields every message
-// from there on, including all that are published after this call has returned.
+// from there on, including all that are published after this call has returned. With the request's StopAtEnd,
+// it stops instead when it has caught up.
 func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, error) {
 	if r == nil {
 		return nil, missing("request", "a request that names the topic")
@@ -51,14 +59,35 @@ func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, er
 		return nil, err
 	}
 	t := &Tail{client: c, request: proto.CloneOf(r), topicID: first.GetTopicId()}
-	t.move(first.GetPositions()...)
+	t.takePositions(first)
 	return t, nil
 }
 
 // Cursor returns the place after the last message that Messages has yielded. As the start of another Tail, it
 // continues without a gap or repeat.
 func (t *Tail) Cursor() *tapedeckv1.TailCursor {
-	return proto.CloneOf(&tapedeckv1.TailCursor{TopicId: t.topicID, Positions: t.positions})
+	return proto.CloneOf(&tapedeckv1.TailCursor{TopicId: t.topicID, Positions: t.positions, Last: t.last})
+}
+
+// takePositions keeps what the next stream needs of a response.
+func (t *Tail) takePositions(res *tapedeckv1.TailResponse) {
+	t.move(res.GetPositions()...)
+	t.last = res.GetLast()
+	t.isSupported = t.isSupported || res.GetSupportsEnd()
+	if ends := res.GetEnds(); len(ends) > 0 {
+		t.request.Ends = ends
+	}
+}
+
+// resumeRequest returns the request of the next stream.
+func (t *Tail) resumeRequest() *tapedeckv1.TailRequest {
+	r := t.request
+	r.Start = &tapedeckv1.TailRequest_Cursor{Cursor: t.Cursor()}
+	r.ReportCaughtUp = t.OnCaughtUp != nil && !t.hasCaughtUp
+	if !r.GetReportCaughtUp() && !r.GetStopAtEnd() {
+		r.Ends = nil
+	}
+	return r
 }
 
 func (t *Tail) move(positions ...*tapedeckv1.TailPosition) {
@@ -70,37 +99,52 @@ func (t *Tail) move(positions ...*tapedeckv1.TailPosition) {
 	}
 }
 
-// Messages yields each message once, in its partition's order, until ctx ends. It retries through any outage. An
-// error, such as NotFound for a topic that was deleted, is the last thing yielded. Another loop goes on where the
-// previous one has ended.
+// Messages yields each message once, in its partition's order, until ctx ends or StopAtEnd applies. It retries
+// through any outage. An error, such as NotFound for a topic that was deleted, is the last thing yielded. With
+// StopAtEnd, so is the error of a ctx that ends first. Another loop goes on where the previous one has ended.
 func (t *Tail) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 	return func(yield func(*Message, error) bool) {
-		for failures := 0; ; failures++ {
+		for failures := 0; !t.hasStopped(); failures++ {
+			isOver := false
 			_, err := ask(ctx, t.client, session.Route{}, func(ctx context.Context, n *node) (struct{}, error) {
 				return watched(ctx, t.client.nodes, n, func(ctx context.Context) (struct{}, error) {
-					t.request.Start = &tapedeckv1.TailRequest_Cursor{Cursor: t.Cursor()}
-					return struct{}{}, t.client.receiveTail(ctx, n, t.request, func(res *tapedeckv1.TailResponse) bool {
+					return struct{}{}, t.client.receiveTail(ctx, n, t.resumeRequest(), func(res *tapedeckv1.TailResponse) bool {
 						failures = 0
-						return t.deliver(res, yield)
+						isOver = !t.deliver(res, yield) || t.hasStopped()
+						return !isOver
 					})
 				})
 			})
-			if hasLeftLoop := err == nil; hasLeftLoop || ctx.Err() != nil {
+			if isOver {
 				return
 			}
+			if ctx.Err() != nil {
+				break
+			}
 			err.Maybe = false
-			// During an upgrade, only older nodes may be up for a while.
-			if !err.isTransient() && err.Code != connect.CodeUnimplemented {
+			// During an upgrade, only older nodes may be up for a while. Without any sign of a newer one, a loop
+			// could wait for OnCaughtUp forever.
+			isRetried := err.isTransient()
+			if err.Code == connect.CodeUnimplemented {
+				isRetried = t.isSupported || !needsEndSupport(t.request)
+			}
+			if !isRetried {
 				yield(nil, err)
 				return
 			}
 			t.trouble(err)
 			if !sleep(ctx, err.backoff(failures)) {
-				return
+				break
 			}
+		}
+		// Otherwise the caller would take the messages so far for all of them.
+		if t.request.GetStopAtEnd() && !t.hasCaughtUp {
+			yield(nil, wrap(ctx.Err()))
 		}
 	}
 }
+
+func (t *Tail) hasStopped() bool { return t.hasCaughtUp && t.request.GetStopAtEnd() }
 
 func (t *Tail) trouble(err error) {
 	if t.OnTrouble != nil {
@@ -127,7 +171,13 @@ func (t *Tail) deliver(res *tapedeckv1.TailResponse, yield func(*Message, error)
 			return false
 		}
 	}
-	t.move(res.GetPositions()...)
+	t.takePositions(res)
+	if res.GetCaughtUp() && !t.hasCaughtUp {
+		t.hasCaughtUp = true
+		if t.OnCaughtUp != nil {
+			t.OnCaughtUp()
+		}
+	}
 	return true
 }
 
@@ -170,6 +220,9 @@ func (c *Client) receiveTail(
 		if err != nil {
 			break
 		}
+		if needsEndSupport(req) && !res.GetSupportsEnd() {
+			return olderNode(n, "find the last messages or the end of a topic")
+		}
 		hasResponded = true
 		watchdog.Stop() // the caller sets the pace
 		if !take(res) {
@@ -192,9 +245,18 @@ func explainTailError(n *node, err error, hasResponded bool) error {
 		// Connect reports a response that is cut off as an invalid argument, which would not be retried.
 		return &Error{Code: connect.CodeUnavailable, Message: e.Message}
 	case lacksProcedure(e):
-		// The reason makes the call try the other nodes.
-		return &Error{Code: connect.CodeUnimplemented, Reason: ReasonNotSent,
-			Message: "the node at " + n.address + " runs an older release, which cannot tail a topic; upgrade it"}
+		return olderNode(n, "tail a topic")
 	}
 	return err
+}
+
+// needsEndSupport reports whether a request has a field that nodes before release 0.6.0 ignore.
+func needsEndSupport(r *tapedeckv1.TailRequest) bool {
+	return r.GetLast() > 0 || r.GetCursor().GetLast() > 0 || r.GetReportCaughtUp() || r.GetStopAtEnd()
+}
+
+// olderNode returns an error whose reason makes the call try the other nodes.
+func olderNode(n *node, action string) *Error {
+	return &Error{Code: connect.CodeUnimplemented, Reason: ReasonNotSent,
+		Message: "the node at " + n.address + " runs an older release, which cannot " + action + "; upgrade it"}
 }

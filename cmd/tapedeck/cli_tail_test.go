@@ -11,6 +11,10 @@ func TestTailPrintsFromEachKindOfStart(t *testing.T) {
 		"--from earliest --max 2": "a\nb\n",
 		"--from 0/1 --max 2":      "b\nc\n",
 		"--from earliest --filter has(attributes.region) --max 1": "c\n",
+		"--from earliest --stop-at-end":                           "a\nb\nc\n",
+		"--stop-at-end":                                           "",
+		"--last 2 --stop-at-end":                                  "b\nc\n",
+		"--last 1 --filter !has(attributes.region) --max 1":       "b\n",
 	} {
 		if got := s.ok("", "tail t --format payload "+args); got != want {
 			t.Errorf("%s: got %q, want %q", args, got, want)
@@ -19,6 +23,9 @@ func TestTailPrintsFromEachKindOfStart(t *testing.T) {
 	s.ok("", "tail t --from 1h --max 1", "0/0")
 	s.fails("tail t --from yesteryear", "invalid --from")
 	s.fails("tail t --from 0/9", "offset 9 is beyond the end")
+	s.fails("tail t --from 0/9 --stop-at-end", "offset 9 is beyond the end")
+	s.fails("tail t --last 1 --from earliest", "either --last or --from")
+	s.fails("tail t --last 10001", "maximum of 10000")
 	s.fails("tail t --from 3/0", "partition 3")
 	s.fails("tail t --filter attributes.", "filter")
 	s.fails("tail missing", "does not exist")

@@ -82,6 +82,7 @@ func (r *Reader) located(p *partition, found *call.LocatedPosition) {
 		return
 	}
 	r.locating.left--
+	r.learnEnd(p, found.HighWatermark)
 	p.learnBounds(found.LogStart, found.HighWatermark)
 	r.advance(p, found.Offset)
 }

@@ -74,6 +74,12 @@ func (r *Reader) checkTopic(topic *model.Topic) *model.Error {
 				highest, topic.Name, len(topic.Partitions))
 		}
 	}
+	for _, end := range r.cfg.Ends {
+		if uint64(end.Partition) >= uint64(len(topic.Partitions)) {
+			return model.Invalid("ends", "include partition %d, but topic %q has a partition count of %d",
+				end.Partition, topic.Name, len(topic.Partitions))
+		}
+	}
 	return nil
 }
 
@@ -91,6 +97,9 @@ func (r *Reader) addPartitions(topic *model.Topic) {
 		r.partitions[given.Partition].Position = given
 	}
 	r.cfg.Positions = nil
+	if known == 0 {
+		r.initEnds()
+	}
 	for i := known; i < len(r.partitions); i++ {
 		if p := &r.partitions[i]; p.AtTime {
 			r.locating.left++

@@ -11,7 +11,8 @@ const (
 	idle                   // a poll finds out whether it has messages
 	queued                 // it has messages, and waits for its turn
 	reading
-	paused // it has failed, and becomes idle at the next retry
+	paused   // it has failed, and becomes idle at the next retry
+	finished // it is at its end, where the reader stops
 )
 
 type partition struct {
@@ -19,6 +20,8 @@ type partition struct {
 	state state
 	// logStart and logEnd are the highest bounds that a response had.
 	logStart, logEnd model.Offset
+	end              model.Offset // see End; valid unless needsEnd
+	needsEnd         bool
 
 	err        *model.Error // of the last attempt; nil once the partition works
 	readFailed bool         // a poll cannot tell whether it works: its messages may be in an unavailable object store

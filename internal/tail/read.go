@@ -52,15 +52,28 @@ func (r *Reader) read(now model.Mono, e *Effects) {
 		}
 		p := &r.partitions[s.queue[i]]
 		s.queue = slices.Delete(s.queue, i, i+1)
+		if r.isFinished(p) {
+			r.clearPostponed(p)
+			r.finish(p)
+			continue
+		}
 		p.state = reading
 		s.inProgress++
 		if p.readFailed {
 			s.retried++
 		}
-		e.start(&call.Fetch{Topic: r.cfg.Topic, TopicID: r.cfg.TopicID, Partition: p.Partition, Offset: p.Offset,
-			MaxMessages: r.cfg.MaxMessages, MaxBytes: min(s.maxBytes, r.cfg.MaxBytes), Filter: r.cfg.Filter,
-			Unpacked: true, Unconfirmed: true}, readTimeout)
+		e.start(r.fetch(p.Partition, p.Offset, r.cfg.MaxMessages, min(s.maxBytes, r.cfg.MaxBytes)), readTimeout)
 	}
+}
+
+func (r *Reader) fetch(number model.Partition, offset model.Offset, maxMessages, maxBytes uint32) *call.Fetch {
+	return &call.Fetch{Topic: r.cfg.Topic, TopicID: r.cfg.TopicID, Partition: number, Offset: offset,
+		MaxMessages: maxMessages, MaxBytes: maxBytes, Filter: r.cfg.Filter, Unpacked: true, Unconfirmed: true}
+}
+
+func (r *Reader) finish(p *partition) {
+	p.state = finished
+	r.markWorking(p)
 }
 
 func (r *Reader) endRead(p *partition) {
@@ -69,14 +82,22 @@ func (r *Reader) endRead(p *partition) {
 	if p.readFailed {
 		s.retried--
 	}
+	r.clearPostponed(p)
+}
+
+func (r *Reader) clearPostponed(p *partition) {
 	if p.postponed {
 		p.postponed = false
-		s.postponed--
+		r.reading.postponed--
 	}
 }
 
 // Postpone ends a read without its outcome. No read starts during the delay, and this one keeps its turn.
 func (r *Reader) Postpone(now model.Mono, c *Call, delay time.Duration) {
+	if r.isRewinding() {
+		r.rewinding.postpone(now, delay)
+		return
+	}
 	r.postpone(now, &r.partitions[c.Request.(*call.Fetch).Partition], delay)
 }
 
@@ -90,14 +111,19 @@ func (r *Reader) postpone(now model.Mono, p *partition, delay time.Duration) {
 	s.notBefore = max(s.notBefore, now.Add(delay))
 }
 
+func exceedsQuota(err *model.Error) bool {
+	return err != nil && err.Reason == model.ReasonThrottled && err.Field != ""
+}
+
 func (r *Reader) readDone(now model.Mono, p *partition, result call.ClientResult, err *model.Error) {
-	exceedsQuota := err != nil && err.Reason == model.ReasonThrottled && err.Field != ""
-	if exceedsQuota {
+	if exceedsQuota(err) {
 		r.postpone(now, p, err.RetryAfter)
 		return
 	}
 	r.endRead(p)
 	switch {
+	case r.isFinished(p): // its end was found during the read
+		r.finish(p)
 	case err == nil:
 		r.lookup.noteSuccess(now)
 		r.deliver(now, p, result.(*call.FetchResult))
@@ -125,10 +151,7 @@ func (r *Reader) pollQueued() {
 	s := &r.reading
 	for _, number := range s.queue {
 		p := &r.partitions[number]
-		if p.postponed {
-			p.postponed = false
-			s.postponed--
-		}
+		r.clearPostponed(p)
 		r.setIdle(p)
 	}
 	s.queue = nil
@@ -140,13 +163,14 @@ func (r *Reader) deliver(now model.Mono, p *partition, read *call.FetchResult) {
 		return
 	}
 	r.reading.maxBytes = min(2*r.reading.maxBytes, r.cfg.MaxBytes)
-	r.update.Ranges = append(r.update.Ranges, wantedRanges(p.Partition, read)...)
+	limit := r.readLimit(p, read)
+	r.update.Ranges = append(r.update.Ranges, wantedRanges(p.Partition, read, limit)...)
 	p.learnBounds(read.LogStart, read.HighWatermark)
-	r.advance(p, read.Next)
+	r.advance(p, limit)
 }
 
-// wantedRanges returns the parts of a read that the filter passes, each with the batches that overlap it.
-func wantedRanges(number model.Partition, read *call.FetchResult) (ranges []call.PulledRange) {
+// wantedRanges returns the parts of a read below limit that the filter passes, each with the batches that overlap it.
+func wantedRanges(number model.Partition, read *call.FetchResult, limit model.Offset) (ranges []call.PulledRange) {
 	batches := read.Batches
 	add := func(from, to model.Offset) {
 		for len(batches) > 0 && batches[0].Next() <= from {
@@ -163,9 +187,9 @@ func wantedRanges(number model.Partition, read *call.FetchResult) (ranges []call
 	}
 	from := read.Offset
 	for _, excluded := range read.Filtered {
-		add(from, min(excluded.From, read.Next))
+		add(from, min(excluded.From, limit))
 		from = excluded.To
 	}
-	add(from, read.Next)
+	add(from, limit)
 	return ranges
 }

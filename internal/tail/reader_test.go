@@ -22,6 +22,9 @@ type log struct {
 	start, end model.Offset
 	isDown     bool // calls for it fail, reads only at their timeout
 	readsHang  bool // as with an unavailable object store
+	// messages, if set, replace the offsets [start, end).
+	messages []message
+	gaps     call.Gaps
 }
 
 type pendingCall struct {
@@ -42,6 +45,10 @@ type cluster struct {
 	refuse func(call.Client) *model.Error
 
 	polls     int
+	reads     int
+	config    tail.Config // of the latest reader, with the Last and Ends that it has reported
+	caughtUp  bool
+	done      bool
 	events    []string // "0/3" is a message, and "0/3-5" a skip
 	positions map[model.Partition]tail.Position
 	warning   *model.Error
@@ -61,11 +68,15 @@ func (c *cluster) open(cfg tail.Config) {
 		c.t.Fatal(err)
 	}
 	c.pending, c.err = nil, nil
+	c.config = cfg
 	c.poll()
 }
 
 func (c *cluster) resume() {
-	cfg := tail.Config{Start: model.Start{Kind: model.StartOffsets}, TopicID: 7}
+	cfg := c.config
+	cfg.Start = model.Start{Kind: model.StartOffsets}
+	cfg.TopicID = 7
+	cfg.Positions = nil
 	for _, position := range c.positions {
 		cfg.Positions = append(cfg.Positions, position)
 	}
@@ -75,6 +86,7 @@ func (c *cluster) resume() {
 func (c *cluster) poll() {
 	e := c.reader.Poll(c.now)
 	c.wake, c.err = e.Wake, e.Err
+	c.done = e.Done
 	c.pending = slices.DeleteFunc(c.pending, func(p pendingCall) bool { return p.Call == e.Cancel })
 	for _, started := range e.Calls {
 		c.pending = append(c.pending, pendingCall{started, c.now})
@@ -86,12 +98,19 @@ func (c *cluster) poll() {
 		return
 	}
 	c.warning = e.Update.Warning
+	c.caughtUp = e.Update.CaughtUp
+	c.config.Last = e.Update.Last
+	if e.Update.Ends != nil {
+		c.config.Ends = e.Update.Ends
+	}
 	for _, s := range e.Update.Skipped {
 		c.events = append(c.events, fmt.Sprintf("%d/%d-%d", s.Partition, s.From, s.To))
 	}
 	for _, r := range e.Update.Ranges {
-		for offset := r.From; offset < r.To; offset++ {
-			c.events = append(c.events, fmt.Sprintf("%d/%d", r.Partition, offset))
+		for _, v := range r.Batches {
+			for offset := max(r.From, v.Base()); offset < min(r.To, v.Next()); offset++ {
+				c.events = append(c.events, fmt.Sprintf("%d/%d", r.Partition, offset))
+			}
 		}
 	}
 	for _, position := range e.Update.Positions {
@@ -100,14 +119,14 @@ func (c *cluster) poll() {
 }
 
 func (c *cluster) run(d time.Duration) {
-	for end := c.now.Add(d); c.now < end && c.err == nil; {
+	for end := c.now.Add(d); c.now < end && c.err == nil && !c.done; {
 		c.now = c.now.Add(tick)
 		for _, p := range slices.Clone(c.pending) {
-			if i := slices.Index(c.pending, p); i >= 0 {
+			if i := slices.Index(c.pending, p); i >= 0 && !c.done {
 				c.serve(i)
 			}
 		}
-		if c.now >= c.wake {
+		if c.now >= c.wake && !c.done {
 			c.poll()
 		}
 	}
@@ -149,6 +168,9 @@ func (c *cluster) respond(request call.Client, age, timeout time.Duration) (call
 		return nil, &model.Error{Code: model.OutOfRange, Reason: model.ReasonOffsetTooOld, Start: l.start, End: l.end}
 	case q.Offset > l.end:
 		return nil, &model.Error{Code: model.OutOfRange, Reason: model.ReasonOffsetTooNew}
+	case l.messages != nil:
+		c.reads++
+		return readMessages(q, l), nil
 	default:
 		return read(q, l), nil
 	}
@@ -170,13 +192,15 @@ func (c *cluster) locate(q *call.LocatePartitions, age time.Duration) call.Clien
 	result, hasNews := &call.LocatePartitionsResult{}, false
 	for i, position := range q.Positions {
 		l := c.logs[position.Partition]
-		bounds := &call.Located{Offset: l.end, LogStart: l.start, HighWatermark: l.end}
+		bounds := &call.Located{Offset: l.end, LogStart: l.start, HighWatermark: l.end, Gaps: l.gaps}
 		found := call.LocatedPosition{Index: i, Located: bounds}
 		switch {
 		case l.isDown:
 			found = call.LocatedPosition{Index: i, Err: errNoLeader}
 		case position.Where.Kind == model.StartEarliest:
 			found.Offset = l.start
+		case position.Where.Kind == model.StartTime && l.messages != nil:
+			found.Offset = l.offsetAt(position.Where.Time)
 		case position.Where.Kind == model.StartTime:
 			found.Offset = min(max(model.Offset(position.Where.Time), l.start), l.end)
 		}
@@ -213,6 +237,7 @@ func TestStarts(t *testing.T) {
 		c.open(cfg)
 		c.expect(time.Second, want)
 		c.logs[1].end++
+		c.config.Filter = ""
 		c.resume()
 		c.expect(time.Second, "1/1")
 	}
@@ -365,6 +390,8 @@ func TestErrorsThatEndAReader(t *testing.T) {
 func TestInvalidConfigurations(t *testing.T) {
 	for field, cfg := range map[string]tail.Config{
 		"topic":     {},
+		"last":      {Topic: "t", Last: tail.MaxLast + 1},
+		"ends":      {Topic: "t", Ends: []tail.End{{}}},
 		"filter":    {Topic: "t", Filter: "attributes."},
 		"positions": {Topic: "t", Positions: []tail.Position{{Partition: 1}, {}, {Partition: 1}}},
 	} {

@@ -37,13 +37,22 @@ type TailRequest struct {
 	//	*TailRequest_Latest
 	//	*TailRequest_Time
 	//	*TailRequest_Cursor
+	//	*TailRequest_Last
 	Start isTailRequest_Start `protobuf_oneof:"start"`
 	// Selects messages by their attributes, like the filter of a subscription.
 	Filter string `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The maximum number of messages in a response (default 1000).
 	MaxMessages uint32 `protobuf:"varint,7,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
 	// The maximum size of a response (default 1 MiB). A single message may exceed it.
-	MaxBytes      uint32 `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	MaxBytes uint32 `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// Asks for TailResponse.caught_up. See supports_end.
+	ReportCaughtUp bool `protobuf:"varint,10,opt,name=report_caught_up,json=reportCaughtUp,proto3" json:"report_caught_up,omitempty"`
+	// Like report_caught_up, but the stream ends with the response that has caught_up, and leaves
+	// out the messages after the ends. See supports_end.
+	StopAtEnd bool `protobuf:"varint,11,opt,name=stop_at_end,json=stopAtEnd,proto3" json:"stop_at_end,omitempty"`
+	// The ends from a response of the stream that this one resumes. Without them, the node finds
+	// the current ends. They need report_caught_up or stop_at_end.
+	Ends          []*TailEnd `protobuf:"bytes,12,rep,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -128,6 +137,15 @@ func (x *TailRequest) GetCursor() *TailCursor {
 	return nil
 }
 
+func (x *TailRequest) GetLast() uint32 {
+	if x != nil {
+		if x, ok := x.Start.(*TailRequest_Last); ok {
+			return x.Last
+		}
+	}
+	return 0
+}
+
 func (x *TailRequest) GetFilter() string {
 	if x != nil {
 		return x.Filter
@@ -147,6 +165,27 @@ func (x *TailRequest) GetMaxBytes() uint32 {
 		return x.MaxBytes
 	}
 	return 0
+}
+
+func (x *TailRequest) GetReportCaughtUp() bool {
+	if x != nil {
+		return x.ReportCaughtUp
+	}
+	return false
+}
+
+func (x *TailRequest) GetStopAtEnd() bool {
+	if x != nil {
+		return x.StopAtEnd
+	}
+	return false
+}
+
+func (x *TailRequest) GetEnds() []*TailEnd {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
 }
 
 type isTailRequest_Start interface {
@@ -170,6 +209,12 @@ type TailRequest_Cursor struct {
 	Cursor *TailCursor `protobuf:"bytes,5,opt,name=cursor,proto3,oneof"`
 }
 
+type TailRequest_Last struct {
+	// The newest messages that pass the filter, by append time over all partitions. At most 10000.
+	// No message arrives until every partition has been searched. See supports_end.
+	Last uint32 `protobuf:"varint,9,opt,name=last,proto3,oneof"`
+}
+
 func (*TailRequest_Earliest) isTailRequest_Start() {}
 
 func (*TailRequest_Latest) isTailRequest_Start() {}
@@ -178,6 +223,8 @@ func (*TailRequest_Time) isTailRequest_Start() {}
 
 func (*TailRequest_Cursor) isTailRequest_Start() {}
 
+func (*TailRequest_Last) isTailRequest_Start() {}
+
 // TailCursor is a reader's place in a topic.
 type TailCursor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -185,7 +232,9 @@ type TailCursor struct {
 	// created again has a new ID.
 	TopicId uint64 `protobuf:"varint,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	// Partitions that are not listed are read from offset 0.
-	Positions     []*TailPosition `protobuf:"bytes,2,rep,name=positions,proto3" json:"positions,omitempty"`
+	Positions []*TailPosition `protobuf:"bytes,2,rep,name=positions,proto3" json:"positions,omitempty"`
+	// If set, reading starts this many messages before the positions. See TailResponse.last.
+	Last          uint32 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +283,66 @@ func (x *TailCursor) GetPositions() []*TailPosition {
 	return nil
 }
 
+func (x *TailCursor) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+// TailEnd is the offset that a reader must reach in one partition to have caught up.
+type TailEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TailEnd) Reset() {
+	*x = TailEnd{}
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TailEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TailEnd) ProtoMessage() {}
+
+func (x *TailEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TailEnd.ProtoReflect.Descriptor instead.
+func (*TailEnd) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_tail_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TailEnd) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *TailEnd) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 // TailPosition is a reader's place in one partition.
 type TailPosition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -249,7 +358,7 @@ type TailPosition struct {
 
 func (x *TailPosition) Reset() {
 	*x = TailPosition{}
-	mi := &file_tapedeck_v1_tail_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +370,7 @@ func (x *TailPosition) String() string {
 func (*TailPosition) ProtoMessage() {}
 
 func (x *TailPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_tail_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +383,7 @@ func (x *TailPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailPosition.ProtoReflect.Descriptor instead.
 func (*TailPosition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_tail_proto_rawDescGZIP(), []int{2}
+	return file_tapedeck_v1_tail_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TailPosition) GetPartition() uint32 {
@@ -308,14 +417,25 @@ type TailResponse struct {
 	// messages that the filter excludes, and the gaps of a compacted topic.
 	Positions []*TailPosition `protobuf:"bytes,4,rep,name=positions,proto3" json:"positions,omitempty"`
 	// Set while a partition cannot be read. The node retries it, and goes on with the others.
-	Warning       *status.Status `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	Warning *status.Status `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	// Nodes set it from release 0.6.0 on. Check it in each stream that uses last, report_caught_up
+	// or stop_at_end, because an older node ignores those fields.
+	SupportsEnd bool `protobuf:"varint,6,opt,name=supports_end,json=supportsEnd,proto3" json:"supports_end,omitempty"`
+	// The request's last, while the node searches for those messages. In the first response in
+	// which it is 0, the positions move back to them.
+	Last uint32 `protobuf:"varint,7,opt,name=last,proto3" json:"last,omitempty"`
+	// The end of every partition. One response has them, unless the request did.
+	Ends []*TailEnd `protobuf:"bytes,8,rep,name=ends,proto3" json:"ends,omitempty"`
+	// Set once this and earlier responses cover every message before the ends. That includes all
+	// messages that were published before the stream began which found the ends. It then stays set.
+	CaughtUp      bool `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TailResponse) Reset() {
 	*x = TailResponse{}
-	mi := &file_tapedeck_v1_tail_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +447,7 @@ func (x *TailResponse) String() string {
 func (*TailResponse) ProtoMessage() {}
 
 func (x *TailResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_tail_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_tail_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +460,7 @@ func (x *TailResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailResponse.ProtoReflect.Descriptor instead.
 func (*TailResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_tail_proto_rawDescGZIP(), []int{3}
+	return file_tapedeck_v1_tail_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TailResponse) GetTopicId() uint64 {
@@ -378,35 +498,76 @@ func (x *TailResponse) GetWarning() *status.Status {
 	return nil
 }
 
+func (x *TailResponse) GetSupportsEnd() bool {
+	if x != nil {
+		return x.SupportsEnd
+	}
+	return false
+}
+
+func (x *TailResponse) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *TailResponse) GetEnds() []*TailEnd {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+func (x *TailResponse) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
+}
+
 var File_tapedeck_v1_tail_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_tail_proto_rawDesc = "" +
 	"\n" +
-	"\x16tapedeck/v1/tail.proto\x12\vtapedeck.v1\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18tapedeck/v1/pubsub.proto\"\xd1\x02\n" +
+	"\x16tapedeck/v1/tail.proto\x12\vtapedeck.v1\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18tapedeck/v1/pubsub.proto\"\xdb\x03\n" +
 	"\vTailRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x124\n" +
 	"\bearliest\x18\x02 \x01(\v2\x16.google.protobuf.EmptyH\x00R\bearliest\x120\n" +
 	"\x06latest\x18\x03 \x01(\v2\x16.google.protobuf.EmptyH\x00R\x06latest\x120\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x121\n" +
-	"\x06cursor\x18\x05 \x01(\v2\x17.tapedeck.v1.TailCursorH\x00R\x06cursor\x12\x16\n" +
+	"\x06cursor\x18\x05 \x01(\v2\x17.tapedeck.v1.TailCursorH\x00R\x06cursor\x12\x14\n" +
+	"\x04last\x18\t \x01(\rH\x00R\x04last\x12\x16\n" +
 	"\x06filter\x18\x06 \x01(\tR\x06filter\x12!\n" +
 	"\fmax_messages\x18\a \x01(\rR\vmaxMessages\x12\x1b\n" +
-	"\tmax_bytes\x18\b \x01(\rR\bmaxBytesB\a\n" +
-	"\x05start\"`\n" +
+	"\tmax_bytes\x18\b \x01(\rR\bmaxBytes\x12(\n" +
+	"\x10report_caught_up\x18\n" +
+	" \x01(\bR\x0ereportCaughtUp\x12\x1e\n" +
+	"\vstop_at_end\x18\v \x01(\bR\tstopAtEnd\x12(\n" +
+	"\x04ends\x18\f \x03(\v2\x14.tapedeck.v1.TailEndR\x04endsB\a\n" +
+	"\x05start\"t\n" +
 	"\n" +
 	"TailCursor\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x127\n" +
-	"\tpositions\x18\x02 \x03(\v2\x19.tapedeck.v1.TailPositionR\tpositions\"t\n" +
+	"\tpositions\x18\x02 \x03(\v2\x19.tapedeck.v1.TailPositionR\tpositions\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\rR\x04last\"?\n" +
+	"\aTailEnd\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\"t\n" +
 	"\fTailPosition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xfe\x01\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xfc\x02\n" +
 	"\fTailResponse\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x127\n" +
 	"\bmessages\x18\x02 \x03(\v2\x1b.tapedeck.v1.FetchedMessageR\bmessages\x123\n" +
 	"\askipped\x18\x03 \x03(\v2\x19.tapedeck.v1.SkippedRangeR\askipped\x127\n" +
 	"\tpositions\x18\x04 \x03(\v2\x19.tapedeck.v1.TailPositionR\tpositions\x12,\n" +
-	"\awarning\x18\x05 \x01(\v2\x12.google.rpc.StatusR\awarning2L\n" +
+	"\awarning\x18\x05 \x01(\v2\x12.google.rpc.StatusR\awarning\x12!\n" +
+	"\fsupports_end\x18\x06 \x01(\bR\vsupportsEnd\x12\x12\n" +
+	"\x04last\x18\a \x01(\rR\x04last\x12(\n" +
+	"\x04ends\x18\b \x03(\v2\x14.tapedeck.v1.TailEndR\x04ends\x12\x1b\n" +
+	"\tcaught_up\x18\t \x01(\bR\bcaughtUp2L\n" +
 	"\vTailService\x12=\n" +
 	"\x04Tail\x12\x18.tapedeck.v1.TailRequest\x1a\x19.tapedeck.v1.TailResponse0\x01B9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 
@@ -422,36 +583,39 @@ func file_tapedeck_v1_tail_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_tail_proto_rawDescData
 }
 
-var file_tapedeck_v1_tail_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_tapedeck_v1_tail_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_tapedeck_v1_tail_proto_goTypes = []any{
 	(*TailRequest)(nil),           // 0: tapedeck.v1.TailRequest
 	(*TailCursor)(nil),            // 1: tapedeck.v1.TailCursor
-	(*TailPosition)(nil),          // 2: tapedeck.v1.TailPosition
-	(*TailResponse)(nil),          // 3: tapedeck.v1.TailResponse
-	(*emptypb.Empty)(nil),         // 4: google.protobuf.Empty
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-	(*FetchedMessage)(nil),        // 6: tapedeck.v1.FetchedMessage
-	(*SkippedRange)(nil),          // 7: tapedeck.v1.SkippedRange
-	(*status.Status)(nil),         // 8: google.rpc.Status
+	(*TailEnd)(nil),               // 2: tapedeck.v1.TailEnd
+	(*TailPosition)(nil),          // 3: tapedeck.v1.TailPosition
+	(*TailResponse)(nil),          // 4: tapedeck.v1.TailResponse
+	(*emptypb.Empty)(nil),         // 5: google.protobuf.Empty
+	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*FetchedMessage)(nil),        // 7: tapedeck.v1.FetchedMessage
+	(*SkippedRange)(nil),          // 8: tapedeck.v1.SkippedRange
+	(*status.Status)(nil),         // 9: google.rpc.Status
 }
 var file_tapedeck_v1_tail_proto_depIdxs = []int32{
-	4,  // 0: tapedeck.v1.TailRequest.earliest:type_name -> google.protobuf.Empty
-	4,  // 1: tapedeck.v1.TailRequest.latest:type_name -> google.protobuf.Empty
-	5,  // 2: tapedeck.v1.TailRequest.time:type_name -> google.protobuf.Timestamp
+	5,  // 0: tapedeck.v1.TailRequest.earliest:type_name -> google.protobuf.Empty
+	5,  // 1: tapedeck.v1.TailRequest.latest:type_name -> google.protobuf.Empty
+	6,  // 2: tapedeck.v1.TailRequest.time:type_name -> google.protobuf.Timestamp
 	1,  // 3: tapedeck.v1.TailRequest.cursor:type_name -> tapedeck.v1.TailCursor
-	2,  // 4: tapedeck.v1.TailCursor.positions:type_name -> tapedeck.v1.TailPosition
-	5,  // 5: tapedeck.v1.TailPosition.time:type_name -> google.protobuf.Timestamp
-	6,  // 6: tapedeck.v1.TailResponse.messages:type_name -> tapedeck.v1.FetchedMessage
-	7,  // 7: tapedeck.v1.TailResponse.skipped:type_name -> tapedeck.v1.SkippedRange
-	2,  // 8: tapedeck.v1.TailResponse.positions:type_name -> tapedeck.v1.TailPosition
-	8,  // 9: tapedeck.v1.TailResponse.warning:type_name -> google.rpc.Status
-	0,  // 10: tapedeck.v1.TailService.Tail:input_type -> tapedeck.v1.TailRequest
-	3,  // 11: tapedeck.v1.TailService.Tail:output_type -> tapedeck.v1.TailResponse
-	11, // [11:12] is the sub-list for method output_type
-	10, // [10:11] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	2,  // 4: tapedeck.v1.TailRequest.ends:type_name -> tapedeck.v1.TailEnd
+	3,  // 5: tapedeck.v1.TailCursor.positions:type_name -> tapedeck.v1.TailPosition
+	6,  // 6: tapedeck.v1.TailPosition.time:type_name -> google.protobuf.Timestamp
+	7,  // 7: tapedeck.v1.TailResponse.messages:type_name -> tapedeck.v1.FetchedMessage
+	8,  // 8: tapedeck.v1.TailResponse.skipped:type_name -> tapedeck.v1.SkippedRange
+	3,  // 9: tapedeck.v1.TailResponse.positions:type_name -> tapedeck.v1.TailPosition
+	9,  // 10: tapedeck.v1.TailResponse.warning:type_name -> google.rpc.Status
+	2,  // 11: tapedeck.v1.TailResponse.ends:type_name -> tapedeck.v1.TailEnd
+	0,  // 12: tapedeck.v1.TailService.Tail:input_type -> tapedeck.v1.TailRequest
+	4,  // 13: tapedeck.v1.TailService.Tail:output_type -> tapedeck.v1.TailResponse
+	13, // [13:14] is the sub-list for method output_type
+	12, // [12:13] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_tail_proto_init() }
@@ -465,6 +629,7 @@ func file_tapedeck_v1_tail_proto_init() {
 		(*TailRequest_Latest)(nil),
 		(*TailRequest_Time)(nil),
 		(*TailRequest_Cursor)(nil),
+		(*TailRequest_Last)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -472,7 +637,7 @@ func file_tapedeck_v1_tail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_tail_proto_rawDesc), len(file_tapedeck_v1_tail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -17,11 +18,14 @@ type tailCmd struct {
 	formatFlag
 	Topic  string `arg:"" help:"Topic to read."`
 	From   string `help:"${tail_from_help}" default:"latest" placeholder:"START" env:"-"`
+	Last   uint32 `help:"Start at the newest N matching messages." placeholder:"N" env:"-"`
 	Filter string `help:"Print only the messages whose attributes match this expression." placeholder:"EXPR" env:"-"`
-	Max    int    `help:"Stop after this many messages (default: run until interrupted)." env:"-"`
+	Max    int    `help:"Stop after this many messages." env:"-"`
+
+	StopAtEnd bool `help:"Exit after the existing messages." env:"-"`
 }
 
-// Run prints messages until it is interrupted, or has enough.
+// Run prints messages until it is interrupted, has enough, or stops at the end.
 func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	req, err := c.request(std)
 	if err != nil {
@@ -40,6 +44,8 @@ func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		for m, err := range tail.Messages(ctx) {
 			if err == nil {
 				err = write(m)
+			} else if ctx.Err() != nil {
+				err = cli.ErrInterrupted // before the end
 			}
 			printed++
 			if err != nil || printed == c.Max {
@@ -51,8 +57,12 @@ func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 }
 
 func (c *tailCmd) request(std *cli.Stdio) (*tapedeckv1.TailRequest, error) {
-	req := &tapedeckv1.TailRequest{Topic: c.Topic, Filter: c.Filter}
+	req := &tapedeckv1.TailRequest{Topic: c.Topic, Filter: c.Filter, StopAtEnd: c.StopAtEnd}
 	switch {
+	case c.Last > 0 && c.From != "latest":
+		return nil, errors.New("pass either --last or --from")
+	case c.Last > 0:
+		req.Start = &tapedeckv1.TailRequest_Last{Last: c.Last}
 	case c.From == "latest":
 		req.Start = &tapedeckv1.TailRequest_Latest{Latest: &emptypb.Empty{}}
 	case c.From == "earliest":

@@ -1,7 +1,7 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { Code, createContextValues } from "@connectrpc/connect";
-import type { TailPosition as WirePosition, TailRequestSchema, TailResponse } from "./api.js";
+import type { TailEnd, TailRequestSchema, TailResponse } from "./api.js";
 import { backoffMs, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
@@ -18,11 +18,20 @@ export interface TailCursor {
   /** If set, reading fails with NotFound once the topic has been deleted and created again. */
   topicId?: bigint;
   positions: TailPosition[];
+  /** If set, reading starts this many messages before the positions. The search for them was not over. */
+  last?: number;
 }
 
 export interface TailOptions {
-  /** A Date selects the first message appended at or after that time. Default: "latest". */
-  from?: "earliest" | "latest" | Date | TailCursor;
+  /**
+   * A Date selects the first message appended at or after that time. `{ last: 10 }` selects the newest ten messages
+   * that pass the filter. Default: "latest".
+   */
+  from?: "earliest" | "latest" | Date | { last: number } | TailCursor;
+  /** Ends the iteration when it has caught up. An abort of `signal` before then makes it throw. */
+  stopAtEnd?: boolean;
+  /** Is called once, when the iteration has yielded every message that was published before the tail was opened. */
+  onCaughtUp?: () => void;
   /** Selects messages by their attributes, like the filter of a subscription. */
   filter?: string;
   /** The limits of one response. Default: 1,000 messages and 1 MiB. */
@@ -48,6 +57,9 @@ export class Tail implements AsyncIterable<Message> {
   readonly #options: TailOptions;
   readonly #positions = new Map<number, TailPosition>();
   #topicId = 0n;
+  #last = 0;
+  #ends: TailEnd[] = [];
+  #hasCaughtUp = false;
   #trouble: TapedeckError | undefined;
   #isIterating = false;
 
@@ -68,7 +80,7 @@ export class Tail implements AsyncIterable<Message> {
         try {
           for await (const first of tail.#responses(start, timeoutMs)) {
             tail.#topicId = first.topicId;
-            return tail.#move(first.positions);
+            return tail.#takePositions(first);
           }
         } catch (error) {
           // During an upgrade, another server may have the newer release.
@@ -82,7 +94,8 @@ export class Tail implements AsyncIterable<Message> {
 
   /** The place after the last message that the iteration has yielded. As `from`, it leaves no gap and no repeat. */
   get cursor(): TailCursor {
-    return { topicId: this.#topicId, positions: [...this.#positions.values()] };
+    const cursor = { topicId: this.#topicId, positions: [...this.#positions.values()] };
+    return this.#last > 0 ? { ...cursor, last: this.#last } : cursor;
   }
 
   /** The error that is being retried, or undefined while all partitions can be read. */
@@ -99,13 +112,22 @@ export class Tail implements AsyncIterable<Message> {
     this.#isIterating = true;
     try {
       for await (const response of this.#resumingResponses()) yield* this.#deliver(response);
+      // Otherwise the caller would take the messages so far for all of them.
+      if (this.#options.stopAtEnd && !this.#hasCaughtUp)
+        throw new TapedeckError(Code.Canceled, "the tail was aborted before the end of the topic");
     } finally {
       this.#isIterating = false;
     }
   }
 
-  *#deliver({ warning, skipped, messages, positions }: TailResponse): Generator<Message, void> {
-    const { signal, onSkipped, onError } = this.#options;
+  get #isOver(): boolean {
+    const { signal, stopAtEnd } = this.#options;
+    return Boolean(signal?.aborted || (stopAtEnd && this.#hasCaughtUp));
+  }
+
+  *#deliver(response: TailResponse): Generator<Message, void> {
+    const { warning, skipped, messages, caughtUp } = response;
+    const { signal, onSkipped, onError, onCaughtUp } = this.#options;
     const hadTrouble = this.#trouble !== undefined;
     this.#trouble = warning && TapedeckError.fromStatus(warning);
     if (this.#trouble && !hadTrouble) onError?.(this.#trouble);
@@ -118,10 +140,17 @@ export class Tail implements AsyncIterable<Message> {
       this.#positions.set(wire.partition, { partition: wire.partition, offset: wire.offset + 1n });
       yield new Message(wire);
     }
-    this.#move(positions);
+    this.#takePositions(response);
+    if (caughtUp && !this.#hasCaughtUp) {
+      this.#hasCaughtUp = true;
+      onCaughtUp?.();
+    }
   }
 
-  #move(positions: WirePosition[]): void {
+  /** Keeps what the next stream needs of a response. */
+  #takePositions({ positions, last, ends }: TailResponse): void {
+    this.#last = last;
+    if (ends.length > 0) this.#ends = ends;
     for (const { partition, offset, time } of positions) {
       // Rounded down, so that no message is missed.
       const date = time && timestampDate({ ...time, nanos: time.nanos - (time.nanos % 1e6) });
@@ -133,12 +162,12 @@ export class Tail implements AsyncIterable<Message> {
   async *#resumingResponses(): AsyncGenerator<TailResponse, void> {
     const { signal, onError } = this.#options;
     let failures = 0;
-    while (!signal?.aborted) {
+    while (!this.#isOver) {
       try {
         for await (const response of this.#responses(encodeStart(this.cursor), silenceMs)) {
           failures = 0;
           yield response;
-          if (signal?.aborted) return;
+          if (this.#isOver) return;
         }
       } catch (cause) {
         if (signal?.aborted) return;
@@ -155,17 +184,19 @@ export class Tail implements AsyncIterable<Message> {
     }
   }
 
-  /** Yields the responses of one stream. It never ends without an error. */
+  /** Yields the responses of one stream. It never ends without an error, so the caller must stop at the end. */
   async *#responses(start: Request["start"], patienceMs: number): AsyncGenerator<TailResponse, never> {
-    const { filter, maxMessages, maxBytes, signal } = this.#options;
-    const request = { topic: this.#topic, start, filter, maxMessages, maxBytes };
+    const { filter, maxMessages, maxBytes, signal, stopAtEnd, onCaughtUp } = this.#options;
+    const reportCaughtUp = onCaughtUp !== undefined && !this.#hasCaughtUp;
+    const ends = stopAtEnd || reportCaughtUp ? this.#ends : [];
+    const request = { topic: this.#topic, start, filter, maxMessages, maxBytes, stopAtEnd, reportCaughtUp, ends };
     const server = this.#connection.currentServer;
     const stream = new AbortController();
     const close = () => stream.abort();
     const stopWatching = onAbort(signal, close);
-    let silence: TapedeckError | undefined;
+    let reason: TapedeckError | undefined; // for which the client has closed the stream
     const giveUp = (error: TapedeckError) => {
-      silence = error;
+      reason = error;
       close();
     };
     const onTimeout = () =>
@@ -187,6 +218,10 @@ export class Tail implements AsyncIterable<Message> {
     const contextValues = createContextValues().set(onDataKey, restartWatchdog);
     try {
       for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal, contextValues })) {
+        if (needsEndSupport(request) && !response.supportsEnd) {
+          giveUp(olderNode("find the last messages or the end of a topic"));
+          break;
+        }
         isWaiting = false; // the caller sets the pace
         stopWatchdog();
         yield response;
@@ -195,7 +230,7 @@ export class Tail implements AsyncIterable<Message> {
       }
       throw new TapedeckError(Code.Unavailable, "the stream has ended");
     } catch (cause) {
-      const error = silence ?? explain(TapedeckError.from(cause));
+      const error = reason ?? explain(TapedeckError.from(cause));
       const blamesServer = error.retryable || error.code === Code.Unimplemented;
       if (blamesServer && !signal?.aborted) this.#connection.leave(server);
       throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
@@ -208,12 +243,18 @@ export class Tail implements AsyncIterable<Message> {
   }
 }
 
+/** Reports whether a request has a field that nodes before release 0.6.0 ignore. */
+function needsEndSupport({ start, stopAtEnd, reportCaughtUp }: Request): boolean {
+  const last = start?.case === "last" ? start.value : start?.case === "cursor" && start.value.last;
+  return Boolean(last || stopAtEnd || reportCaughtUp);
+}
+
+function olderNode(action: string): TapedeckError {
+  return new TapedeckError(Code.Unimplemented, `the node runs an older release, which cannot ${action}; upgrade it`);
+}
+
 function explain(error: TapedeckError): TapedeckError {
-  if (lacksProcedure(error))
-    return new TapedeckError(
-      Code.Unimplemented,
-      "the node runs an older release, which cannot tail a topic; upgrade it",
-    );
+  if (lacksProcedure(error)) return olderNode("tail a topic");
   // Connect reports a response that is cut off as an invalid argument, which would not be retried.
   const isCutOff = error.code === Code.InvalidArgument && error.message.startsWith("protocol error: ");
   return isCutOff ? new TapedeckError(Code.Unavailable, error.message) : error;
@@ -222,9 +263,10 @@ function explain(error: TapedeckError): TapedeckError {
 function encodeStart(from: NonNullable<TailOptions["from"]>): Request["start"] {
   if (from === "earliest" || from === "latest") return { case: from, value: {} };
   if (from instanceof Date) return { case: "time", value: toTimestamp("from", from) };
-  if (!Array.isArray(from?.positions)) throw invalid("from", 'use "earliest", "latest", a Date or { positions }');
-  const positions = from.positions.map((p) =>
-    "time" in p ? { partition: p.partition, time: toTimestamp("from", p.time) } : p,
-  );
-  return { case: "cursor", value: { topicId: from.topicId, positions } };
+  const { topicId, positions: given, last } = (from ?? {}) as Partial<TailCursor>;
+  if (last !== undefined) integer("last", last, 0);
+  if (last !== undefined && given === undefined) return { case: "last", value: last };
+  if (!Array.isArray(given)) throw invalid("from", 'use "earliest", "latest", a Date, { last } or { positions }');
+  const positions = given.map((p) => ("time" in p ? { partition: p.partition, time: toTimestamp("from", p.time) } : p));
+  return { case: "cursor", value: { topicId, positions, last } };
 }

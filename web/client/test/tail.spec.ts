@@ -50,6 +50,43 @@ test("a tail starts, filters, resumes, and refuses a topic that was created agai
   await expect(take(tail, 1)).rejects.toMatchObject({ code: Code.NotFound });
 });
 
+test("a tail reads the last messages, stops at the end, and says when it has caught up", async () => {
+  const topic = "history";
+  await client.admin.createTopic({ name: topic, partitions: 3 });
+  const producer = await client.producer(topic);
+  for (const i of range(5)) await producer.publish({ partition: i % 2, payload: String(i) });
+  const tail = await client.tail(topic, { from: { last: 3 }, stopAtEnd: true });
+  const saved = tail.cursor;
+  await producer.publish({ partition: 2, payload: "5" });
+  expect((await take(tail, Infinity)).sort()).toEqual(["2", "3", "4"]);
+  expect(await take(tail, Infinity)).toEqual([]);
+
+  const stop = new AbortController();
+  const resumed = await client.tail(topic, { from: saved, signal: stop.signal, onCaughtUp: () => stop.abort() });
+  expect((await take(resumed, Infinity)).sort()).toEqual(["2", "3", "4", "5"]);
+
+  const early = new AbortController();
+  const unfinished = await client.tail(topic, { from: "earliest", stopAtEnd: true, signal: early.signal });
+  early.abort();
+  await expect(take(unfinished, Infinity)).rejects.toMatchObject({ code: Code.Canceled });
+  await producer.close();
+});
+
+test("a node of release 0.5.0 serves a plain tail, and gets a clear error for the newer options", async () => {
+  const old = new Cluster(join(root, "bin/tapedeck-v5"));
+  try {
+    await old.start(1);
+    const oldClient = new Client({ servers: old.urls });
+    await oldClient.admin.createTopic({ name: "t", replicas: 1 });
+    await oldClient.tail("t");
+    const message = expect.stringContaining("cannot find the last messages or the end of a topic");
+    for (const options of [{ from: { last: 1 } }, { stopAtEnd: true }, { onCaughtUp() {} }])
+      await expect(oldClient.tail("t", options)).rejects.toMatchObject({ code: Code.Unimplemented, message });
+  } finally {
+    await old.stop();
+  }
+});
+
 test("a node of the previous release gets a clear error", async () => {
   const old = new Cluster(join(root, "bin/tapedeck-v4"));
   try {

@@ -42,13 +42,13 @@ var (
 
 // TailServiceClient is a client for the tapedeck.v1.TailService service.
 type TailServiceClient interface {
-	// Tail reads all partitions, each in order, until the client cancels. It needs the consume
-	// permission on the topic. The first response has no messages, and a position for every
-	// partition. An idle stream gets a response every 5 seconds.
+	// Tail reads all partitions, each in order, until the client cancels or stop_at_end ends the
+	// stream. It needs the consume permission on the topic. The first response has no messages, and
+	// a position for every partition. An idle stream gets a response every 5 seconds.
 	//
-	// To resume without a gap or repeat, keep topic_id and the latest position of each partition,
-	// and send them as the cursor of a new stream to any node. Do so if the connection breaks, and
-	// after UNAVAILABLE or RESOURCE_EXHAUSTED.
+	// To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
+	// position of each partition, and send them as the cursor of a new stream to any node. Do so if
+	// the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
 	Tail(context.Context, *v1.TailRequest) (TailServiceTailClientStream, error)
 }
 
@@ -80,13 +80,13 @@ func (s TailServiceTailClientStream) Close() error {
 
 // TailServiceHandler is an implementation of the tapedeck.v1.TailService service.
 type TailServiceHandler interface {
-	// Tail reads all partitions, each in order, until the client cancels. It needs the consume
-	// permission on the topic. The first response has no messages, and a position for every
-	// partition. An idle stream gets a response every 5 seconds.
+	// Tail reads all partitions, each in order, until the client cancels or stop_at_end ends the
+	// stream. It needs the consume permission on the topic. The first response has no messages, and
+	// a position for every partition. An idle stream gets a response every 5 seconds.
 	//
-	// To resume without a gap or repeat, keep topic_id and the latest position of each partition,
-	// and send them as the cursor of a new stream to any node. Do so if the connection breaks, and
-	// after UNAVAILABLE or RESOURCE_EXHAUSTED.
+	// To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
+	// position of each partition, and send them as the cursor of a new stream to any node. Do so if
+	// the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
 	Tail(context.Context, *v1.TailRequest, TailServiceTailServerStream) error
 }
 

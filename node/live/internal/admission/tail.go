@@ -11,6 +11,9 @@ import (
 // tailPartitionBytes is the memory of a Tail stream for each partition: its state, and its part of a poll.
 const tailPartitionBytes = 512
 
+// tailRewindBytes is the memory for each of the last messages that a Tail stream searches for.
+const tailRewindBytes = 64
+
 // TailCharge is the part of the stream budget that a Tail stream holds, over any protocol. Its messages count toward
 // the response budget instead.
 type TailCharge struct {
@@ -27,9 +30,12 @@ func (c *Control) OpenTail(ctx context.Context) TailCharge {
 // OpenTails returns the number of Tail streams.
 func (c *Control) OpenTails() int64 { return c.tails.Load() }
 
-// Grow raises the charge to that of a stream with so many partitions. After an error the stream must end.
-func (t TailCharge) Grow(partitions int) *model.Error {
-	if t.hold.Take(StreamBytes + partitions*tailPartitionBytes - t.hold.Bytes()) {
+// Grow sets the charge to that of a stream with so many partitions, which searches for so many last
+// messages. After an error the stream must end.
+func (t TailCharge) Grow(partitions, last int) *model.Error {
+	needed := StreamBytes + partitions*tailPartitionBytes + last*tailRewindBytes
+	t.hold.Trim(needed)
+	if t.hold.Take(needed - t.hold.Bytes()) {
 		return nil
 	}
 	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, connlimit.Grace,

@@ -45,14 +45,25 @@ func (s tailService) Tail(
 
 func toTailConfig(req *tapedeckv1.TailRequest) (cfg tail.Config, err *model.Error) {
 	cfg = tail.Config{Topic: req.GetTopic(), Filter: req.GetFilter(), Start: model.Start{Kind: model.StartLatest},
-		MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), Now: access.WallNow(), FirstTurn: rand.Uint32()}
+		MaxMessages: req.GetMaxMessages(), MaxBytes: req.GetMaxBytes(), Now: access.WallNow(), FirstTurn: rand.Uint32(),
+		ReportCaughtUp: req.GetReportCaughtUp(), StopAtEnd: req.GetStopAtEnd()}
+	if count := len(req.GetEnds()); count > model.MaxPartitions {
+		return cfg, model.Invalid("ends", "include %d partitions; a topic has at most %d", count, model.MaxPartitions)
+	}
+	for _, end := range req.GetEnds() {
+		cfg.Ends = append(cfg.Ends,
+			tail.End{Partition: model.Partition(end.GetPartition()), Offset: model.Offset(end.GetOffset())})
+	}
 	switch start := req.GetStart().(type) {
 	case *tapedeckv1.TailRequest_Earliest:
 		cfg.Start.Kind = model.StartEarliest
 	case *tapedeckv1.TailRequest_Time:
 		cfg.Start.Kind = model.StartTime
 		cfg.Start.Time, err = moment("time", start.Time)
+	case *tapedeckv1.TailRequest_Last:
+		cfg.Last = start.Last
 	case *tapedeckv1.TailRequest_Cursor:
+		cfg.Last = start.Cursor.GetLast()
 		cfg.Start.Kind = model.StartOffsets
 		cfg.TopicID = model.TopicID(start.Cursor.GetTopicId())
 		cfg.Positions, err = toTailPositions(start.Cursor.GetPositions())
@@ -77,7 +88,11 @@ func toTailPositions(given []*tapedeckv1.TailPosition) ([]tail.Position, *model.
 }
 
 func (d *Dispatcher) fromTailUpdate(u *tail.Update) (*tapedeckv1.TailResponse, *model.Error) {
-	out := &tapedeckv1.TailResponse{TopicId: uint64(u.TopicID), Warning: d.wireStatus(u.Warning)}
+	out := &tapedeckv1.TailResponse{TopicId: uint64(u.TopicID), Warning: d.wireStatus(u.Warning),
+		SupportsEnd: true, Last: u.Last, CaughtUp: u.CaughtUp}
+	for _, end := range u.Ends {
+		out.Ends = append(out.Ends, &tapedeckv1.TailEnd{Partition: uint32(end.Partition), Offset: uint64(end.Offset)})
+	}
 	for _, p := range u.Positions {
 		position := &tapedeckv1.TailPosition{Partition: uint32(p.Partition), Offset: uint64(p.Offset)}
 		if p.AtTime {

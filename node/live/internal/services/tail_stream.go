@@ -54,7 +54,7 @@ func (s *tailStream) run(ctx context.Context) error {
 	defer s.releaseMemory()
 	s.began = time.Now()
 	for {
-		if refusal := charge.Grow(s.reader.Partitions()); refusal != nil {
+		if refusal := charge.Grow(s.reader.Partitions(), s.reader.Rewinding()); refusal != nil {
 			return s.WireError(refusal)
 		}
 		effects := s.reader.Poll(s.now())
@@ -71,6 +71,9 @@ func (s *tailStream) run(ctx context.Context) error {
 			if err := s.send(ctx, effects.Update); err != nil {
 				return err
 			}
+		}
+		if effects.Done {
+			return nil
 		}
 		s.releaseMemory()
 		if err := s.wait(ctx, effects.Wake); err != nil {

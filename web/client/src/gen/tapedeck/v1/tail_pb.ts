@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/tail.proto.
  */
 export const file_tapedeck_v1_tail: GenFile = /*@__PURE__*/
-  fileDesc("ChZ0YXBlZGVjay92MS90YWlsLnByb3RvEgt0YXBlZGVjay52MSKLAgoLVGFpbFJlcXVlc3QSDQoFdG9waWMYASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEikKBmN1cnNvchgFIAEoCzIXLnRhcGVkZWNrLnYxLlRhaWxDdXJzb3JIABIOCgZmaWx0ZXIYBiABKAkSFAoMbWF4X21lc3NhZ2VzGAcgASgNEhEKCW1heF9ieXRlcxgIIAEoDUIHCgVzdGFydCJMCgpUYWlsQ3Vyc29yEhAKCHRvcGljX2lkGAEgASgEEiwKCXBvc2l0aW9ucxgCIAMoCzIZLnRhcGVkZWNrLnYxLlRhaWxQb3NpdGlvbiJbCgxUYWlsUG9zaXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIoCgR0aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLOAQoMVGFpbFJlc3BvbnNlEhAKCHRvcGljX2lkGAEgASgEEi0KCG1lc3NhZ2VzGAIgAygLMhsudGFwZWRlY2sudjEuRmV0Y2hlZE1lc3NhZ2USKgoHc2tpcHBlZBgDIAMoCzIZLnRhcGVkZWNrLnYxLlNraXBwZWRSYW5nZRIsCglwb3NpdGlvbnMYBCADKAsyGS50YXBlZGVjay52MS5UYWlsUG9zaXRpb24SIwoHd2FybmluZxgFIAEoCzISLmdvb2dsZS5ycGMuU3RhdHVzMkwKC1RhaWxTZXJ2aWNlEj0KBFRhaWwSGC50YXBlZGVjay52MS5UYWlsUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlRhaWxSZXNwb25zZTABQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_pubsub]);
+  fileDesc("ChZ0YXBlZGVjay92MS90YWlsLnByb3RvEgt0YXBlZGVjay52MSLuAgoLVGFpbFJlcXVlc3QSDQoFdG9waWMYASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEikKBmN1cnNvchgFIAEoCzIXLnRhcGVkZWNrLnYxLlRhaWxDdXJzb3JIABIOCgRsYXN0GAkgASgNSAASDgoGZmlsdGVyGAYgASgJEhQKDG1heF9tZXNzYWdlcxgHIAEoDRIRCgltYXhfYnl0ZXMYCCABKA0SGAoQcmVwb3J0X2NhdWdodF91cBgKIAEoCBITCgtzdG9wX2F0X2VuZBgLIAEoCBIiCgRlbmRzGAwgAygLMhQudGFwZWRlY2sudjEuVGFpbEVuZEIHCgVzdGFydCJaCgpUYWlsQ3Vyc29yEhAKCHRvcGljX2lkGAEgASgEEiwKCXBvc2l0aW9ucxgCIAMoCzIZLnRhcGVkZWNrLnYxLlRhaWxQb3NpdGlvbhIMCgRsYXN0GAMgASgNIiwKB1RhaWxFbmQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBCJbCgxUYWlsUG9zaXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIoCgR0aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKpAgoMVGFpbFJlc3BvbnNlEhAKCHRvcGljX2lkGAEgASgEEi0KCG1lc3NhZ2VzGAIgAygLMhsudGFwZWRlY2sudjEuRmV0Y2hlZE1lc3NhZ2USKgoHc2tpcHBlZBgDIAMoCzIZLnRhcGVkZWNrLnYxLlNraXBwZWRSYW5nZRIsCglwb3NpdGlvbnMYBCADKAsyGS50YXBlZGVjay52MS5UYWlsUG9zaXRpb24SIwoHd2FybmluZxgFIAEoCzISLmdvb2dsZS5ycGMuU3RhdHVzEhQKDHN1cHBvcnRzX2VuZBgGIAEoCBIMCgRsYXN0GAcgASgNEiIKBGVuZHMYCCADKAsyFC50YXBlZGVjay52MS5UYWlsRW5kEhEKCWNhdWdodF91cBgJIAEoCDJMCgtUYWlsU2VydmljZRI9CgRUYWlsEhgudGFwZWRlY2sudjEuVGFpbFJlcXVlc3QaGS50YXBlZGVjay52MS5UYWlsUmVzcG9uc2UwAUI5WjdnaXRodWIuY29tL3RhcGVkZWNrL3RhcGVkZWNrL2FwaS90YXBlZGVjay92MTt0YXBlZGVja3YxYgZwcm90bzM", [file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_pubsub]);
 
 /**
  * @generated from message tapedeck.v1.TailRequest
@@ -60,6 +60,15 @@ export type TailRequest = Message<"tapedeck.v1.TailRequest"> & {
      */
     value: TailCursor;
     case: "cursor";
+  } | {
+    /**
+     * The newest messages that pass the filter, by append time over all partitions. At most 10000.
+     * No message arrives until every partition has been searched. See supports_end.
+     *
+     * @generated from field: uint32 last = 9;
+     */
+    value: number;
+    case: "last";
   } | { case: undefined; value?: undefined };
 
   /**
@@ -82,6 +91,29 @@ export type TailRequest = Message<"tapedeck.v1.TailRequest"> & {
    * @generated from field: uint32 max_bytes = 8;
    */
   maxBytes: number;
+
+  /**
+   * Asks for TailResponse.caught_up. See supports_end.
+   *
+   * @generated from field: bool report_caught_up = 10;
+   */
+  reportCaughtUp: boolean;
+
+  /**
+   * Like report_caught_up, but the stream ends with the response that has caught_up, and leaves
+   * out the messages after the ends. See supports_end.
+   *
+   * @generated from field: bool stop_at_end = 11;
+   */
+  stopAtEnd: boolean;
+
+  /**
+   * The ends from a response of the stream that this one resumes. Without them, the node finds
+   * the current ends. They need report_caught_up or stop_at_end.
+   *
+   * @generated from field: repeated tapedeck.v1.TailEnd ends = 12;
+   */
+  ends: TailEnd[];
 };
 
 /**
@@ -111,6 +143,13 @@ export type TailCursor = Message<"tapedeck.v1.TailCursor"> & {
    * @generated from field: repeated tapedeck.v1.TailPosition positions = 2;
    */
   positions: TailPosition[];
+
+  /**
+   * If set, reading starts this many messages before the positions. See TailResponse.last.
+   *
+   * @generated from field: uint32 last = 3;
+   */
+  last: number;
 };
 
 /**
@@ -119,6 +158,30 @@ export type TailCursor = Message<"tapedeck.v1.TailCursor"> & {
  */
 export const TailCursorSchema: GenMessage<TailCursor> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_tail, 1);
+
+/**
+ * TailEnd is the offset that a reader must reach in one partition to have caught up.
+ *
+ * @generated from message tapedeck.v1.TailEnd
+ */
+export type TailEnd = Message<"tapedeck.v1.TailEnd"> & {
+  /**
+   * @generated from field: uint32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * @generated from field: uint64 offset = 2;
+   */
+  offset: bigint;
+};
+
+/**
+ * Describes the message tapedeck.v1.TailEnd.
+ * Use `create(TailEndSchema)` to create a new message.
+ */
+export const TailEndSchema: GenMessage<TailEnd> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_tail, 2);
 
 /**
  * TailPosition is a reader's place in one partition.
@@ -152,7 +215,7 @@ export type TailPosition = Message<"tapedeck.v1.TailPosition"> & {
  * Use `create(TailPositionSchema)` to create a new message.
  */
 export const TailPositionSchema: GenMessage<TailPosition> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_tail, 2);
+  messageDesc(file_tapedeck_v1_tail, 3);
 
 /**
  * @generated from message tapedeck.v1.TailResponse
@@ -189,6 +252,37 @@ export type TailResponse = Message<"tapedeck.v1.TailResponse"> & {
    * @generated from field: google.rpc.Status warning = 5;
    */
   warning?: Status;
+
+  /**
+   * Nodes set it from release 0.6.0 on. Check it in each stream that uses last, report_caught_up
+   * or stop_at_end, because an older node ignores those fields.
+   *
+   * @generated from field: bool supports_end = 6;
+   */
+  supportsEnd: boolean;
+
+  /**
+   * The request's last, while the node searches for those messages. In the first response in
+   * which it is 0, the positions move back to them.
+   *
+   * @generated from field: uint32 last = 7;
+   */
+  last: number;
+
+  /**
+   * The end of every partition. One response has them, unless the request did.
+   *
+   * @generated from field: repeated tapedeck.v1.TailEnd ends = 8;
+   */
+  ends: TailEnd[];
+
+  /**
+   * Set once this and earlier responses cover every message before the ends. That includes all
+   * messages that were published before the stream began which found the ends. It then stays set.
+   *
+   * @generated from field: bool caught_up = 9;
+   */
+  caughtUp: boolean;
 };
 
 /**
@@ -196,7 +290,7 @@ export type TailResponse = Message<"tapedeck.v1.TailResponse"> & {
  * Use `create(TailResponseSchema)` to create a new message.
  */
 export const TailResponseSchema: GenMessage<TailResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_tail, 3);
+  messageDesc(file_tapedeck_v1_tail, 4);
 
 /**
  * TailService streams the messages of a topic. The cluster stores nothing about the reader.
@@ -205,13 +299,13 @@ export const TailResponseSchema: GenMessage<TailResponse> = /*@__PURE__*/
  */
 export const TailService: GenService<{
   /**
-   * Tail reads all partitions, each in order, until the client cancels. It needs the consume
-   * permission on the topic. The first response has no messages, and a position for every
-   * partition. An idle stream gets a response every 5 seconds.
+   * Tail reads all partitions, each in order, until the client cancels or stop_at_end ends the
+   * stream. It needs the consume permission on the topic. The first response has no messages, and
+   * a position for every partition. An idle stream gets a response every 5 seconds.
    *
-   * To resume without a gap or repeat, keep topic_id and the latest position of each partition,
-   * and send them as the cursor of a new stream to any node. Do so if the connection breaks, and
-   * after UNAVAILABLE or RESOURCE_EXHAUSTED.
+   * To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
+   * position of each partition, and send them as the cursor of a new stream to any node. Do so if
+   * the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
    *
    * @generated from rpc tapedeck.v1.TailService.Tail
    */

@@ -85,6 +85,8 @@ type judge struct {
 	fenceKeys []fenceKey // in order of first mention
 	snapshots map[snapshotKey]map[model.Partition]model.Offset
 	begins    map[ClientID][]Moment // first pulls of a client's processes
+
+	hasSingleAcks map[string]bool // by subscription
 }
 
 type topic struct {
@@ -220,6 +222,7 @@ func (j *judge) part(name string, number model.Partition) *part {
 func (j *judge) index() {
 	j.readPublishes()
 	j.readFinal()
+	j.findSingleAcks()
 	j.readOps()
 	j.readRedrives()
 	for _, p := range j.parts {

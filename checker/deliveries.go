@@ -67,10 +67,10 @@ func (j *judge) judgeCursor(s *sub, sp *subPart, e *epoch) {
 func (j *judge) judgeDelivery(s *sub, sp *subPart, e *epoch) {
 	var pulls, moves []*subEvent
 	for i := range e.events {
-		switch ev := &e.events[i]; ev.kind {
-		case eventPull:
+		switch ev := &e.events[i]; {
+		case ev.kind == eventPull:
 			pulls = append(pulls, ev)
-		case eventAck, eventSkip:
+		case ev.movesCursor():
 			moves = append(moves, ev) // in order of calls
 		}
 	}
@@ -160,7 +160,7 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 		limit = max(limit, d.ends[client])
 	}
 	if !s.vague() {
-		limit = j.wantedFrom(s, sp, limit, ev.low)
+		limit = j.dueFrom(s, sp, ev, limit, ev.low)
 		switch j.checked(SkippedMessage); {
 		case ev.low <= limit:
 		case j.guessed(s, sp.log, limit, ev.low):
@@ -189,7 +189,7 @@ func (j *judge) judgeRun(s *sub, sp *subPart, d *delivery, ev *subEvent) {
 
 // repeats reports whether a pull repeats an earlier answer, whose first messages compaction may have removed since.
 func (j *judge) repeats(s *sub, sp *subPart, ev *subEvent) bool {
-	return ev.repeat || (ev.omitted > 0 && j.wantedFrom(s, sp, ev.low-ev.omitted, ev.low) == ev.low)
+	return ev.repeat || (ev.omitted > 0 && j.dueFrom(s, sp, ev, ev.low-ev.omitted, ev.low) == ev.low)
 }
 
 // leaseOver says that a pull may begin with a message whose lease ended. That may happen although

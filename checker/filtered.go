@@ -60,7 +60,7 @@ func (j *judge) wasCursor(s *sub, sp *subPart, d *delivery, ev *subEvent) bool {
 		if o <= d.start || d.cursorAt(o, ev.by) {
 			return true // at or below the final start: retention may have moved it there
 		}
-		if !j.unwanted(s, sp.log, o-1) && !j.unknown(s, sp.log, o-1) {
+		if !j.mayPass(s, sp, ev, o-1) && !j.unknown(s, sp.log, o-1) {
 			return false
 		}
 	}

@@ -71,7 +71,7 @@ func (j *judge) linear(budget Budget) LinearReport {
 		}
 	}
 	for _, s := range j.subs {
-		if s.deleted || s.singly() || s.create != nil && s.create.Filtered {
+		if s.deleted || s.singly() || j.isOrderedWithSingles(s) || s.create != nil && s.create.Filtered {
 			continue
 		}
 		cursors := j.finalCursors(s)

@@ -71,7 +71,7 @@ const (
 
 // claims are the promises of the report's line, in order, each with the
 // verdicts that bear on it. A claim without a case to judge is left out, except
-// the first three.
+// the first three. So is any claim whose verdicts are all missing from the report.
 var claims = []struct {
 	name, ok string
 	verdicts []string
@@ -140,11 +140,12 @@ func (r Report) Failures() []Verdict {
 func (r Report) Line() string {
 	var parts []string
 	for i, c := range claims {
-		result, checked := OK, 0
+		result, checked, missing := OK, 0, 0
 		var failed []string
 		for _, name := range c.verdicts {
 			v, there := r.Get(name)
 			if !there {
+				missing++
 				continue
 			}
 			checked += v.Checked
@@ -158,9 +159,15 @@ func (r Report) Line() string {
 			parts = append(parts, c.name+" FAILED ("+strings.Join(failed, ", ")+")")
 		case result == Undecided:
 			parts = append(parts, c.name+" undecided")
-		case checked > 0 || i < 3:
+		case missing == len(c.verdicts) || (checked == 0 && i >= 3):
+		case missing > 0:
+			parts = append(parts, c.name+" partly checked")
+		default:
 			parts = append(parts, c.ok)
 		}
+	}
+	if len(parts) == 0 {
+		return "nothing was checked"
 	}
 	return strings.Join(parts, " · ")
 }

@@ -53,6 +53,8 @@ type subPart struct {
 	nacks   []nackAt
 
 	extended []int32 // extensions that were answered, in order of calls
+
+	acksOf map[model.Offset][]int32 // see readOrderedSingles
 }
 
 type seekAt struct {
@@ -96,6 +98,7 @@ type subEvent struct {
 	atCursor   bool // a pull that starts at the cursor
 	back       bool // a pull that starts with a message that came back, and is tried again
 	blind      bool
+	single     bool // an ack of single offsets, whose response has the cursor low
 }
 
 func (j *judge) sub(name string) *sub {
@@ -150,7 +153,7 @@ func (j *judge) readPull(i int32, op *Op) {
 		sp.events = append(sp.events, subEvent{call: op.Call, by: op.Return, low: r.To, high: r.To,
 			generation: p.Generation, op: i, member: member, kind: eventSkip})
 	}
-	if s.singly() {
+	if s.singly() || j.isOrderedWithSingles(s) {
 		j.readGifts(s, i, op)
 	}
 	first := 0
@@ -267,6 +270,12 @@ func (j *judge) judgeSubscription(s *sub) {
 			}
 			j.judgeCursor(s, sp, e)
 			j.judgeDelivery(s, sp, e)
+			if j.isOrderedWithSingles(s) {
+				j.judgeOrderedSingles(s, sp, e)
+			}
+		}
+		if j.isOrderedWithSingles(s) && sp.wild == Open {
+			j.judgeSingles(s, sp)
 		}
 		j.judgeUnseen(s, sp, &epochs[len(epochs)-1])
 	}

@@ -88,7 +88,7 @@ func TestEachFaultHasAnEffect(t *testing.T) {
 						t.Fatal("the fault has no effect")
 					}
 				}
-				// The fault may have delayed only an ack or AwaitAcked, and a run in which it met no message is undecided.
+				// The fault may have delayed only AwaitAcked, and a run in which it met no message is undecided.
 				c.Publish("t", "last", "")
 				c.AwaitAcked("t/s")
 			})

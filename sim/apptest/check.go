@@ -36,6 +36,9 @@ func (c *Cluster) check() {
 	}
 	report := checker.Check(r.checked, r.final)
 	report.Verdicts = slices.DeleteFunc(report.Verdicts, func(v checker.Verdict) bool { return s.skipped[v.Name] != "" })
+	if allAreExcluded := len(r.final.Logs) == 0 && len(s.excluded) > 0; allAreExcluded && report.Result() == checker.OK {
+		report.Verdicts = nil
+	}
 	switch c.verdicts = report; report.Result() {
 	case checker.OK:
 		testrun.Printf(c.t, "broker: %s", report.Line())

@@ -50,8 +50,8 @@ type position struct {
 
 // hostTraffic describes the messages that a host has published or received.
 type hostTraffic struct {
-	first, last time.Duration
-	metFault    bool
+	first    time.Duration
+	metFault bool
 }
 
 // coverage measures how much of the traffic the faults have met.
@@ -61,11 +61,12 @@ type coverage struct {
 	hosts       map[string]*hostTraffic
 	publishedAt map[position]time.Duration
 	readers     map[position][]string
+	uncounted   unacked // the deliveries that no fault has met so far
 }
 
 func measureCoverage(exchanges []exchange, faults []period) *coverage {
 	v := &coverage{faults: faults, hosts: map[string]*hostTraffic{}, publishedAt: map[position]time.Duration{},
-		readers: map[position][]string{}}
+		readers: map[position][]string{}, uncounted: unacked{}}
 	v.Faults = len(faults)
 	for i := range exchanges {
 		switch x := &exchanges[i]; {
@@ -75,13 +76,9 @@ func measureCoverage(exchanges []exchange, faults []period) *coverage {
 		case x.op.Outcome != checker.OutcomeOK:
 		case x.op.Publish != nil:
 			v.addPublish(x)
-		case x.op.Pull != nil:
-			for _, m := range x.op.Pull.Messages {
-				v.addDelivery(x, position{topicOf(&x.op), m.Partition, m.Offset})
-			}
-		case x.op.Fetch != nil:
-			for _, m := range x.op.Fetch.Messages {
-				v.addDelivery(x, position{topicOf(&x.op), x.op.Fetch.Partition, m.Offset})
+		default:
+			for _, r := range receiptsOf(x) {
+				v.addDelivery(x, r)
 			}
 		}
 	}
@@ -97,7 +94,6 @@ func (v *coverage) noteMessage(x *exchange) *hostTraffic {
 	if v.hosts[x.client] == nil {
 		v.hosts[x.client] = &hostTraffic{first: x.end}
 	}
-	v.hosts[x.client].last = x.end
 	return v.hosts[x.client]
 }
 
@@ -114,8 +110,8 @@ func (v *coverage) addPublish(x *exchange) {
 }
 
 // addDelivery also counts a message that a fault has held up until after Heal, unless its reader started that late.
-func (v *coverage) addDelivery(x *exchange, at position) {
-	host := v.noteMessage(x)
+func (v *coverage) addDelivery(x *exchange, r receipt) {
+	host, at := v.noteMessage(x), r.position
 	publishedAt, isKnown := v.publishedAt[at]
 	if !isKnown {
 		publishedAt = x.end // such as a dead letter
@@ -123,6 +119,8 @@ func (v *coverage) addDelivery(x *exchange, at position) {
 	if v.overlapsFault(max(publishedAt, host.first), x.end) {
 		v.Delivered++
 		host.metFault = true
+	} else {
+		v.uncounted.add(r)
 	}
 	if slices.Contains(v.readers[at], x.reader()) {
 		v.Redelivered++
@@ -131,12 +129,17 @@ func (v *coverage) addDelivery(x *exchange, at position) {
 	}
 }
 
-// addAck ignores the commits that an idle Kafka consumer repeats.
+// addAck counts the messages that met a fault between their delivery and this ack. The ack's own time will not do:
+// a fault can keep it from reaching any node until much later.
 func (v *coverage) addAck(x *exchange) {
-	host := v.hosts[x.client]
-	followsMessage := host != nil && x.start-host.last <= afterAck
-	if followsMessage && v.overlapsFault(x.start, x.end+killLatency) {
-		host.metFault = true
+	for _, r := range v.uncounted.take(x) {
+		switch {
+		case v.overlapsFault(r.at, x.end+killLatency):
+			v.Delivered++
+			v.hosts[r.host].metFault = true
+		case !x.hasSucceeded():
+			v.uncounted.add(r)
+		}
 	}
 }
 

@@ -105,3 +105,29 @@ func TestDefaultPubsubSubscriptionIsChecked(t *testing.T) {
 		t.Errorf("got the %s", story)
 	}
 }
+
+func TestFaultThatDelaysOnlyAnAckCounts(t *testing.T) {
+	for _, fault := range []string{`"client partition" for=7s target=client1`, `"frozen node" for=7s target=n1`} {
+		t.Run("", func(t *testing.T) {
+			c := replayFaults(t, "fault "+fault, Options{Nodes: 1}, func(c *Cluster) {
+				c.allowsNoFaults = false
+				c.CreateTopic("t", 1, "s")
+				delivered := make(chan struct{}, 10)
+				consume(c, "t/s", func(ctx context.Context, _ *client.Message) error {
+					delivered <- struct{}{}
+					sleep(ctx, time.Second)
+					return nil
+				})
+				c.Publish("t", "", "lamp")
+				<-delivered
+				c.StartFaults()
+				time.Sleep(6 * time.Second)
+				c.Heal() // the ack arrives only now
+				c.AwaitAcked("t/s")
+			})
+			if v := measureCoverage(c.history.exchanges, c.faultPeriods); v.Delivered != 1 || v.Redelivered != 0 {
+				t.Errorf("the traffic is %v", v.Coverage)
+			}
+		})
+	}
+}

@@ -105,8 +105,11 @@ func (c *Cluster) checkHandlers(s scope, final checker.Final) {
 			continue
 		}
 		use := l.inspectUse(subscription, c.history.checked.Ops)
-		if use.noPromise != "" {
-			s.skipped["handler order of "+subscription] = use.noPromise
+		if use.hasOtherAcks {
+			// The only Go handler can be that of the fault Rebalance, which is no part of the application.
+			if use.hasObservedAcks {
+				s.skipped["handler order of "+subscription] = "another kind of client acks its messages"
+			}
 			continue
 		}
 		var calls []handlerorder.Call
@@ -128,8 +131,9 @@ func (c *Cluster) checkHandlers(s scope, final checker.Final) {
 
 // subscriptionUse says which checks of the handlers' order apply.
 type subscriptionUse struct {
-	noPromise     string // the reason that none does
-	skipsMessages bool   // a message that was to come again may not have, because of a seek or a dead letter
+	// The acks of observed members, and of others. With the latter, no check applies.
+	hasObservedAcks, hasOtherAcks bool
+	skipsMessages                 bool // a message that was to come again may not have, because of a seek or a dead letter
 }
 
 func (l *handlerLog) inspectUse(subscription string, ops []checker.Op) (use subscriptionUse) {
@@ -140,8 +144,10 @@ func (l *handlerLog) inspectUse(subscription string, ops []checker.Op) (use subs
 			use.skipsMessages = use.skipsMessages || op.Create.DeadLetters != ""
 		case op.Seek != nil:
 			use.skipsMessages = true
-		case op.Ack != nil && !l.members[newMember(subscription, string(op.Ack.Member))]:
-			use.noPromise = "another kind of client acks its messages"
+		case op.Ack != nil && l.members[newMember(subscription, string(op.Ack.Member))]:
+			use.hasObservedAcks = true
+		case op.Ack != nil:
+			use.hasOtherAcks = true
 		}
 	}
 	return use

@@ -38,7 +38,7 @@ type recorder struct {
 	random       *rand.Rand
 	consumers    map[consumer]checker.ClientID
 	served       map[member]checker.ClientID // the process that last pulled under a name
-	changed      map[string]bool             // subscriptions with updated settings or custom leases
+	changed      map[string]string           // the subscriptions whose changes the history lacks, with the reason
 	removedNodes map[string]bool
 	groupMembers map[groupMember]groupSubscription
 
@@ -61,7 +61,7 @@ func newRecorder(random *rand.Rand) *recorder {
 	r := &recorder{
 		labels: map[uint64]string{}, start: time.Now(), random: random,
 		consumers: map[consumer]checker.ClientID{}, served: map[member]checker.ClientID{},
-		changed: map[string]bool{}, removedNodes: map[string]bool{},
+		changed: map[string]string{}, removedNodes: map[string]bool{},
 		groupMembers: map[groupMember]groupSubscription{}, shortestExtension: map[string]time.Duration{},
 		extenders: map[member]bool{},
 	}
@@ -85,6 +85,10 @@ type exchange struct {
 	// dropped and responseLost are the injected faults.
 	dropped, responseLost bool
 }
+
+func (x *exchange) hasSucceeded() bool { return x.op.Outcome == checker.OutcomeOK }
+
+func (x *exchange) mayHaveEffect() bool { return !x.dropped && x.op.Outcome != checker.OutcomeRefused }
 
 func (x *exchange) outcome() string {
 	switch {
@@ -213,8 +217,10 @@ func (r *recorder) observe(host string, id checker.ClientID, request call.Client
 		r.served[member{q.Subscription, q.Member}] = id
 	case *call.CreateSubscriptionCall:
 		if q.From != "" { // a Pub/Sub snapshot, which starts at another subscription's cursors
-			r.changed[q.Topic+"/"+q.Name] = true
+			r.changed[q.Topic+"/"+q.Name] = settingsChanged
 		}
+	case *call.SkipMessage: // the checker would report a lost message or an early dead letter
+		r.changed[q.Subscription] = "a message was skipped"
 	case *call.ExtendLease:
 		if q.Extension != 0 {
 			shortest := cmp.Or(r.shortestExtension[q.Subscription], q.Extension)
@@ -224,7 +230,7 @@ func (r *recorder) observe(host string, id checker.ClientID, request call.Client
 	case *call.Admin:
 		switch change := q.Request.(type) {
 		case *call.UpdateSubscription:
-			r.changed[change.Subscription] = true
+			r.changed[change.Subscription] = settingsChanged
 		case *call.RemoveNode:
 			r.removedNodes[string(change.Node)] = true
 		}

@@ -49,7 +49,7 @@ func TestCrashPoints(t *testing.T) {
 		CrashBeforePublish: {"published delivered crash redelivered acked", "publish crash published"},
 		CrashAfterPublish:  {"published delivered crash redelivered acked", "published crash published"},
 		CrashBeforeAck:     {"published delivered ack crash redelivered acked", "published crash published"},
-		CrashAfterAck:      {"published delivered acked crash", "published crash"},
+		CrashAfterAck:      {"published delivered acked crash", "published"},
 	} {
 		t.Run(string(kind), func(t *testing.T) {
 			saveFaults(t, fmt.Sprintf("fault %q at=0s for=4s%s", kind, map[Fault]string{CrashAfterDelivery: " after=5ms"}[kind]))

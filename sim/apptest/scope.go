@@ -2,6 +2,7 @@ package apptest
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -19,12 +20,12 @@ type scope struct {
 	skipped  map[string]string // verdicts
 }
 
-func newScope(ops []checker.Op, changed map[string]bool) scope {
+const settingsChanged = "its settings or lease times changed"
+
+func newScope(ops []checker.Op, changed map[string]string) scope {
 	s := scope{map[string]string{}, map[string]string{}}
-	for name := range changed {
-		s.excluded[name] = "its settings or lease times changed"
-	}
-	partitions, ackedSingly := map[string]uint32{}, map[string]bool{}
+	maps.Copy(s.excluded, changed)
+	partitions := map[string]uint32{}
 	var subscriptions []*checker.Create
 	var publishes []*checker.Publish
 	for i := range ops {
@@ -36,8 +37,6 @@ func newScope(ops []checker.Op, changed map[string]bool) scope {
 			subscriptions = append(subscriptions, op.Create)
 		case op.Create != nil:
 			partitions[op.Create.Topic] = max(partitions[op.Create.Topic], op.Create.Partitions, 1)
-		case op.Ack != nil && len(op.Ack.Offsets) > 0:
-			ackedSingly[op.Ack.Subscription] = true
 		case op.Publish != nil:
 			publishes = append(publishes, op.Publish)
 		}
@@ -50,9 +49,6 @@ func newScope(ops []checker.Op, changed map[string]bool) scope {
 			s.skip("a subscription has a filter", checker.LostMessage, checker.KeyOrder)
 		} else if c.Filtered {
 			s.skip("a subscription has a filter", checker.NonMonotonic)
-		}
-		if ackedSingly[c.Subscription] && !c.Shared && c.DeadLetters == "" {
-			s.excluded[c.Subscription] = "it is ordered but got acks for single messages"
 		}
 		if c.Expires {
 			s.excluded[c.Subscription] = "it can expire"
@@ -88,7 +84,8 @@ func (r *recorder) fitToRun(ops []checker.Op) {
 			continue
 		}
 		if !pull.Detached && r.extenders[member{pull.Subscription, pull.Member}] {
-			r.changed[pull.Subscription] = true // the checker takes such a lease from the subscription's settings
+			// The checker takes such a lease from the subscription's settings.
+			r.changed[pull.Subscription] = settingsChanged
 			continue
 		}
 		// An extension can shorten a lease. Half of it leaves room for the slack of the coordinator's clock.

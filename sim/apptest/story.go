@@ -16,7 +16,7 @@ import (
 const (
 	maxStories    = 3
 	maxStoryLines = 40
-	// afterAck is how long after its ack a consumer's crash still belongs to a message's story. The consumer may have
+	// afterAck is how long after its ack a consumer's crash can belong to a message's story. The consumer may have
 	// waited that long for the response.
 	afterAck = 5 * time.Second
 )
@@ -68,21 +68,25 @@ func messagesOf(op *checker.Op) (all []message) {
 // story collects what happened to a message.
 type story struct {
 	message
-	lines  []event
-	held   []*delivery
-	copies int // that were stored
+	lines     []event
+	publishes []*exchange
+	held      []*delivery // the last of each copy and reader
+	copies    int         // that were stored
+
+	// Set by explain:
+	deaths []event
+	causes []string
 }
 
-// delivery is the last delivery of one copy of the message to a subscription or consumer group.
+// delivery is a delivery of one copy of the message to a subscription or consumer group.
 type delivery struct {
-	reader    string // see exchange.reader
-	partition model.Partition
-	offset    model.Offset
-	acked     bool
-	holder    int // index of the delivery's line
-	count     int // of deliveries so far
-	// firstAckAt is the time of the first ack that reached a node, or 0.
-	firstAckAt time.Duration
+	receipt
+	previous *delivery // of the same copy to the same reader, or nil
+	count    int       // of deliveries so far
+	acked    bool
+	firstAck *exchange // the first that may have been stored, or else the first that was tried, or nil
+	nacked   bool
+	nackedAt time.Duration
 }
 
 // tell returns a message's story.
@@ -94,8 +98,8 @@ func (c *Cluster) tell(m message) string {
 	if len(s.lines) == 0 {
 		return c.storyTitle(m) + ": no node has received a message with this key and payload"
 	}
-	text := []string{c.storyTitle(m) + ":", formatEvents(s.withCrashes(c.log.events), maxStoryLines)}
-	return strings.Join(append(text, s.possibleCauses(c.log.events)...), "\n")
+	text := []string{c.storyTitle(m) + ":", formatEvents(s.withDeaths(), maxStoryLines)}
+	return strings.Join(append(text, s.causes...), "\n")
 }
 
 func (c *Cluster) storyTitle(m message) string {
@@ -107,17 +111,13 @@ func (c *Cluster) storyOf(m message) *story {
 	for i := range c.history.exchanges {
 		s.add(&c.history.exchanges[i])
 	}
+	s.explain(c.log.events, firstAckTimes(c.history.exchanges))
 	return s
 }
 
-// withCrashes returns the story's lines, and the crashes of its clients among the events.
-func (s *story) withCrashes(events []event) []event {
-	lines := slices.Clone(s.lines)
-	for _, e := range events {
-		if e.mark == markAppCrash && s.involves(e.host, e.at) {
-			lines = append(lines, e)
-		}
-	}
+// withDeaths returns the story's lines, and among them the deaths of its clients.
+func (s *story) withDeaths() []event {
+	lines := slices.Concat(s.lines, s.deaths)
 	slices.SortStableFunc(lines, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	return collapseRepeats(lines)
 }
@@ -139,28 +139,13 @@ func collapseRepeats(lines []event) (collapsed []event) {
 	return collapsed
 }
 
-// involves reports whether the message's last event before a time concerns the host, and is either
-// recent or followed by another.
-func (s *story) involves(host string, at time.Duration) bool {
-	for i, line := range slices.Backward(s.lines) {
-		if line.at <= at && line.host == host {
-			pending := slices.ContainsFunc(s.held, func(d *delivery) bool { return d.holder == i && !d.acked })
-			return at-line.at <= afterAck || pending || line.mark == markUnacked && i < len(s.lines)-1
-		}
-	}
-	return false
-}
-
-func (s *story) note(x *exchange, mark, format string, args ...any) {
+func (s *story) note(x *exchange, format string, args ...any) {
 	at := x.end
 	if x.dropped {
 		at = x.start
 	}
-	s.lines = append(s.lines, event{at: at, mark: mark, host: x.client, text: fmt.Sprintf(format, args...)})
+	s.lines = append(s.lines, event{at: at, host: x.client, text: fmt.Sprintf(format, args...)})
 }
-
-// markUnacked is on the lines of a story after which the client still holds the message.
-const markUnacked = "unacked"
 
 // reader names the subscription or consumer group of an exchange. For a fetch without a known group, it is the host.
 func (x *exchange) reader() string {
@@ -177,34 +162,28 @@ func (s *story) add(x *exchange) {
 	if topicOf(&x.op) != s.topic {
 		return
 	}
+	receipts := receiptsOf(x)
 	for i, m := range messagesOf(&x.op) {
 		switch {
 		case m != s.message:
 		case x.op.Publish != nil:
 			s.published(x, i)
-		case x.op.Pull != nil:
-			s.delivered(x, x.op.Pull.Messages[i].Partition, x.op.Pull.Messages[i].Offset)
-		case x.op.Fetch != nil:
-			s.delivered(x, x.op.Fetch.Partition, x.op.Fetch.Messages[i].Offset)
+		default:
+			s.delivered(x, receipts[i])
 		}
 	}
 	for _, d := range s.held {
-		// A client that assigns partitions to itself reveals its group only when it commits.
-		commitsOwnFetch := x.group != "" && d.reader == x.client
-		sameReader := d.reader == x.reader() || commitsOwnFetch
 		ack, nack := x.op.Ack, x.op.Nack
 		switch {
-		case d.acked || !sameReader:
-		case ack != nil && d.coveredBy(ack):
+		case d.acked || !d.isReadBy(x):
+		case ack != nil && d.isCoveredBy(ack):
 			s.acknowledged(x, d)
 		case nack != nil && nack.Partition == d.partition && nack.Offset == d.offset:
-			s.note(x, "", "nack from %s: %s", x.client, x.outcome())
+			d.nacked = true
+			d.nackedAt = x.start
+			s.note(x, "nack from %s: %s", x.client, x.outcome())
 		}
 	}
-}
-
-func (d *delivery) coveredBy(ack *checker.Ack) bool {
-	return ack.Partition == d.partition && (ack.Next > d.offset || slices.Contains(ack.Offsets, d.offset))
 }
 
 // acknowledged notes an ack or commit, which may have failed.
@@ -213,21 +192,22 @@ func (s *story) acknowledged(x *exchange, d *delivery) {
 	if x.group != "" {
 		noun, verb = "commit", "committed"
 	}
-	d.acked = x.op.Outcome == checker.OutcomeOK
-	if !x.dropped && x.op.Outcome != checker.OutcomeRefused {
-		d.firstAckAt = cmp.Or(d.firstAckAt, x.end)
+	d.acked = x.hasSucceeded()
+	if d.firstAck == nil || (!d.firstAck.mayHaveEffect() && x.mayHaveEffect()) {
+		d.firstAck = x
 	}
 	if d.acked {
-		s.note(x, "", "%s by %s", verb, x.client)
+		s.note(x, "%s by %s", verb, x.client)
 	} else {
-		s.note(x, markUnacked, "%s from %s: %s", noun, x.client, x.outcome())
+		s.note(x, "%s from %s: %s", noun, x.client, x.outcome())
 	}
 }
 
 func (s *story) published(x *exchange, index int) {
 	p := x.op.Publish
-	if x.op.Outcome != checker.OutcomeOK {
-		s.note(x, "", "publish from %s to %s: %s", x.client, x.node, x.outcome())
+	s.publishes = append(s.publishes, x)
+	if !x.hasSucceeded() {
+		s.note(x, "publish from %s to %s: %s", x.client, x.node, x.outcome())
 		return
 	}
 	verb := "published"
@@ -236,26 +216,27 @@ func (s *story) published(x *exchange, index int) {
 	} else {
 		s.copies++
 	}
-	s.note(x, "", "%s by %s: partition %d, offset %d", verb, x.client, p.Partition, p.Offset+model.Offset(index))
+	s.note(x, "%s by %s: partition %d, offset %d", verb, x.client, p.Partition, p.Offset+model.Offset(index))
 }
 
-func (s *story) delivered(x *exchange, partition model.Partition, offset model.Offset) {
-	d := &delivery{reader: x.reader(), partition: partition, offset: offset, holder: len(s.lines), count: 1}
+func (s *story) delivered(x *exchange, r receipt) {
+	d := &delivery{receipt: r, count: 1}
 	previous := slices.IndexFunc(s.held, func(old *delivery) bool {
-		return old.reader == d.reader && old.partition == d.partition && old.offset == d.offset
+		return old.reader == d.reader && old.position == d.position
 	})
 	if previous >= 0 {
-		d.count += s.held[previous].count
+		d.previous = s.held[previous]
+		d.count += d.previous.count
 		s.held[previous] = d
 	} else {
 		s.held = append(s.held, d)
 	}
 	switch {
 	case d.reader == x.client:
-		s.note(x, markUnacked, "fetched by %s", x.client)
+		s.note(x, "fetched by %s", x.client)
 	case previous >= 0:
-		s.note(x, markUnacked, "redelivered to %s (%s)", x.client, d.reader)
+		s.note(x, "redelivered to %s (%s)", x.client, d.reader)
 	default:
-		s.note(x, markUnacked, "delivered to %s (%s)", x.client, d.reader)
+		s.note(x, "delivered to %s (%s)", x.client, d.reader)
 	}
 }

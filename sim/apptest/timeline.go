@@ -133,8 +133,8 @@ func (c *Cluster) clientLanes() []string {
 func (c *Cluster) timelineStories() (stories []viewer.Story) {
 	for _, m := range c.explained {
 		s := c.storyOf(m)
-		shown := viewer.Story{Title: c.storyTitle(m), Detail: strings.Join(s.possibleCauses(c.log.events), "; ")}
-		for _, line := range s.withCrashes(c.log.events) {
+		shown := viewer.Story{Title: c.storyTitle(m), Detail: strings.Join(s.causes, "; ")}
+		for _, line := range s.withDeaths() {
 			shown.Steps = append(shown.Steps, viewer.Step{At: line.at, Text: line.text})
 		}
 		stories = append(stories, shown)

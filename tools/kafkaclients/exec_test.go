@@ -87,7 +87,8 @@ func TestExecExamplesSweep(t *testing.T) {
 		exit       int
 		want       []string
 	}{
-		{"early-commit", "1..5", exitSafetyBroken, []string{"was charged 0 times", earlyCommitCause}},
+		// The story names no cause if the lost payment was also redelivered.
+		{"early-commit", "1..5", exitSafetyBroken, []string{"was charged 0 times", "committed by app1"}},
 		{"not-idempotent", "1..5", exitSafetyBroken, []string{"was charged", "redelivered to app1 (group billing)"}},
 		{"none", "1..30", 0, []string{"0 failed: passed"}},
 	} {

@@ -55,7 +55,10 @@ func TestTailReadsTheLastMessagesAndStopsThroughAFault(t *testing.T) {
 		var countsWhenCaughtUp []int
 		tail.OnCaughtUp = func() { countsWhenCaughtUp = append(countsWhenCaughtUp, count) }
 		for range 2 {
-			for range tail.Messages(within(t, 10*time.Second)) {
+			for _, err := range tail.Messages(within(t, 10*time.Second)) {
+				if err != nil {
+					t.Fatal(err)
+				}
 				count++
 			}
 			publish(33, 34)

@@ -49,7 +49,7 @@ func (s *subscription) endStaleLeases(leases []ackedLease) {
 		part := &s.partitions[l.partition]
 		for i, _ := part.slotAt(l.from); i < len(part.slots) && part.slots[i].offset < l.to; i++ {
 			if sl := &part.slots[i]; sl.ack == ackStale && sl.delivery == l.delivery {
-				s.endLease(l.partition, sl, false)
+				s.endLease(l.partition, sl, true)
 				sl.ack = ackVoid
 			}
 		}

@@ -92,6 +92,11 @@ func TestExactlyOnceTellsARetryFromAStaleAckAfterAFailover(t *testing.T) {
 	if len(refused) != 2 || refused[0].Offset != 0 || refused[1].Offset != 2 {
 		t.Errorf("refused %+v; want offsets 0 and 2", refused)
 	}
+	extended := must[*call.Acked](b, &call.ExtendLeases{Target: target(), Member: "anyone", Generation: first.Generation,
+		Offsets: at(0, 0, 1, 2), Deliveries: slices.Repeat([]uint64{first.Delivery}, 3)})
+	if !slices.Equal(extended.Refused, refused) {
+		t.Errorf("refused the extensions %+v; want those of the expired leases", extended.Refused)
+	}
 	if acked := b.ackNamed(second, 0, 2); len(acked.Refused) > 0 || acked.Results[0].Cursor != 3 {
 		t.Errorf("got %+v; want cursor 3", acked)
 	}

@@ -38,7 +38,8 @@ type endedLease struct {
 	delivery  uint64
 	partition model.Partition
 	interval
-	nacked bool
+	// settled says that its own consumer has nacked the message, or has acked it without effect.
+	settled bool
 }
 
 func compareEnded(a, b endedLease) int {
@@ -46,7 +47,8 @@ func compareEnded(a, b endedLease) int {
 }
 
 func (l *endedLease) continuesWith(next *endedLease) bool {
-	return l.delivery == next.delivery && l.partition == next.partition && l.to == next.from && l.nacked == next.nacked
+	return l.delivery == next.delivery && l.partition == next.partition && l.to == next.from &&
+		l.settled == next.settled
 }
 
 // exactlyOnceChange returns the setting if the state does not have it yet, and otherwise the zero value.
@@ -155,12 +157,22 @@ func (s *subscription) ackExactlyOnce(
 // ended its lease. After its own ack, a nack is no error either.
 func (s *subscription) confirmsNack(r *returned, err *model.Error) bool {
 	if l := s.exactlyOnce.find(r); l != nil {
-		return l.nacked
+		return l.settled
 	}
 	if err != nil {
 		return false
 	}
 	return !s.partitions[r.partition].isAcked(r.offset) || s.exactlyOnce.wasAckedBy(r)
+}
+
+// confirmsExtension reports whether the extension of a lease that is not out is no error. That is so if it has crossed
+// its consumer's own ack or nack. Python's library would otherwise finish the message twice, and then run two messages
+// of its key at once.
+func (s *subscription) confirmsExtension(r *returned, err *model.Error) bool {
+	if l := s.exactlyOnce.find(r); l != nil {
+		return l.settled
+	}
+	return err == nil && s.exactlyOnce.wasAckedBy(r)
 }
 
 func (r *returned) refusal(why call.Refusal) call.RefusedLease {
@@ -181,6 +193,6 @@ func (e *exactlyOnce) code(c *wire.Codec) {
 		wire.Uint(c, &l.partition)
 		wire.Uint(c, &l.from)
 		wire.Uint(c, &l.to)
-		c.Bool(&l.nacked)
+		c.Bool(&l.settled)
 	})
 }

@@ -64,7 +64,7 @@ func testEndedAckIDs(q queue) {
 	isInvalid := q.refused(codes.InvalidArgument, map[string]string{old[0]: invalidAckID})
 	isInvalid(q.ack(old[0]))
 	ids := q.expect(q.pull(1), "a")
-	isInvalid(q.modify(10, old[0]))
+	q.ok(q.modify(10, old[0])) // it has crossed the nack
 	mixed := map[string]string{old[0]: invalidAckID, old[1]: retryAckID, "damaged": invalidAckID}
 	q.refused(codes.InvalidArgument, mixed)(q.ack(old[0], old[1], "damaged"))
 	q.ok(q.modify(10, ids...))
@@ -72,7 +72,6 @@ func testEndedAckIDs(q queue) {
 		q.ok(q.ack(ids[0], old[1]))
 	}
 	isInvalid(q.ack(old[0])) // another delivery has acked the message
-	isInvalid(q.modify(10, old[0]))
 	q.expectNone()
 
 	q.ok(q.client.Seek(q.Context(), &pubsubpb.SeekRequest{Subscription: q.sub.GetName(),
@@ -92,7 +91,11 @@ func testUnorderedAcks(q queue) {
 	q.ok(q.modify(0, ids[2]))
 	q.ok(q.modify(10, ids[3]))
 	q.refused(codes.InvalidArgument, map[string]string{ids[3]: invalidAckID})(q.ack(ids[3]))
-	q.expect(q.pull(4), "c d")
+	q.ok(q.modify(10, ids[3])) // it has crossed the ack
+	ids = q.expect(q.pull(4), "c d")
+	q.refused(codes.FailedPrecondition, map[string]string{ids[1]: unorderedAckID})(q.ack(ids[1]))
+	q.ok(q.modify(0, ids[0]))
+	q.ok(q.modify(10, ids...))
 }
 
 func testStreamConfirmations(q queue) {
@@ -153,16 +156,16 @@ func testExactlyOnceSetting(q queue) {
 	_, err := update(&pubsubpb.Subscription{PushConfig: push}, "push_config")
 	wantError(q.T, err, codes.InvalidArgument, "not supported for push")
 
-	q.publish("a")
 	for _, on := range []bool{false, true} {
+		q.publish("a")
 		got, err := update(&pubsubpb.Subscription{EnableExactlyOnceDelivery: on}, "enable_exactly_once_delivery")
 		if q.ok(got, err); got.GetEnableExactlyOnceDelivery() != on {
 			q.Errorf("the setting is %v after an update to %v", !on, on)
 		}
 		ids := q.expect(q.pull(1), "a")
 		q.ok(q.modify(0, ids...))
-		if _, err := q.modify(10, ids...); (err != nil) != on {
-			q.Errorf("with the setting %v, extending an ended lease returns %v", on, err)
+		if _, err := q.ack(ids...); (err != nil) != on {
+			q.Errorf("with the setting %v, the ack of an ended lease returns %v", on, err)
 		}
 	}
 	created, err := q.client.CreateSubscription(q.Context(),

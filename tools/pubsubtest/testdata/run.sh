@@ -23,7 +23,10 @@ case "$language $action" in
 	"$dir/bin/ruff" check --no-cache
 	"$dir/bin/ruff" format --no-cache --diff
 	;;
-"python run") exec "$dir/bin/python" -u "$3" ;;
+"python run")
+	# Compiling the library takes longer than most programs run, so its bytecode is cached whatever the environment says.
+	PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX="$dir/bytecode" exec "$dir/bin/python" -u "$3"
+	;;
 "node install")
 	cp .npmrc package.json package-lock.json "$dir"
 	cd "$dir"

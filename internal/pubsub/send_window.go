@@ -13,6 +13,8 @@ import (
 const (
 	minWindowBytes = 128 << 10
 	windowTime     = time.Second
+	// maxUnreadAge closes the window of a client that is frozen or full, so that other clients get the new messages.
+	maxUnreadAge = 3 * time.Second
 	// minPullBytes keeps a window that is almost full from causing pulls of single messages.
 	minPullBytes = 32 << 10
 )
@@ -32,6 +34,7 @@ type sendWindow struct {
 type sentDelivery struct {
 	number uint64
 	bytes  int
+	at     time.Time
 }
 
 type windowRead struct {
@@ -51,13 +54,14 @@ func (w *sendWindow) room(now time.Time) int {
 	for _, d := range w.sent {
 		room -= d.bytes
 	}
-	if room < minPullBytes || len(w.sent) == call.MaxUnreadDeliveries {
+	isStalled := len(w.sent) > 0 && now.Sub(w.sent[0].at) >= maxUnreadAge
+	if room < minPullBytes || isStalled || len(w.sent) == call.MaxUnreadDeliveries {
 		return 0
 	}
 	return room
 }
 
-func (w *sendWindow) add(member model.MemberID, delivery uint64, bytes int) {
+func (w *sendWindow) add(member model.MemberID, delivery uint64, bytes int, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// The numbers start over if the subscription is created again.
@@ -65,7 +69,7 @@ func (w *sendWindow) add(member model.MemberID, delivery uint64, bytes int) {
 		return cmp.Compare(d.number, n)
 	})
 	w.member = member
-	w.sent = append(w.sent[:end], sentDelivery{delivery, bytes})
+	w.sent = append(w.sent[:end], sentDelivery{delivery, bytes, now})
 }
 
 func (w *sendWindow) unread() (member model.MemberID, deliveries []uint64) {

@@ -169,7 +169,7 @@ func (p *pullStream) deliver(ctx context.Context) error {
 	}
 	response := &pubsubpb.StreamingPullResponse{ReceivedMessages: messages}
 	if p.tracksUnread(sub) {
-		p.window.add(p.member.name, result.Delivery, proto.Size(response))
+		p.window.add(p.member.name, result.Delivery, proto.Size(response), time.Now())
 	}
 	if err = p.send(response); err == nil {
 		p.unsent = nil

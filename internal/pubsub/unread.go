@@ -15,7 +15,9 @@ import (
 const (
 	// unreadInterval is well below 10 s, the shortest lease that Google's libraries ask for.
 	unreadInterval = 2 * time.Second
-	minWindowPoll  = 10 * time.Millisecond
+	// unreadExtension is short, so that the messages of a stream that has ended come back soon.
+	unreadExtension = 10 * time.Second
+	minWindowPoll   = 10 * time.Millisecond
 	// maxClientSilence ends the extensions for a client that is frozen or cut off behind a proxy. Google's libraries
 	// send a keepalive every 30 s.
 	maxClientSilence = 75 * time.Second
@@ -40,7 +42,7 @@ func (p *pullStream) extendUnread(ctx context.Context) {
 	}
 	extend := &call.ExtendUnread{Subscription: p.subscription.Load().Ref(), Member: member, Deliveries: deliveries}
 	if time.Since(*p.lastRequest.Load()) < maxClientSilence {
-		extend.Extension = p.lease()
+		extend.Extension = min(p.lease(), unreadExtension)
 	}
 	ctx, cancel := context.WithTimeout(ctx, unreadInterval)
 	defer cancel()

@@ -59,15 +59,16 @@ func TestSendWindowFollowsTheRateOfReading(t *testing.T) {
 			t.Errorf("after %v the room is %d; want %d", after, got, want)
 		}
 	}
-	w.add("m", 3, minWindowBytes)
-	w.add("m", 3, minWindowBytes) // a repeated pull
+	w.add("m", 3, minWindowBytes, now)
+	w.add("m", 3, minWindowBytes, now) // a repeated pull
 	wantRoom(0, 0)
-	w.add("m", 5, 100)
-	w.add("m", 8, 10)
+	w.add("m", 5, 100, now)
+	w.add("m", 8, 10, now)
 	w.noteRead([]uint64{3, 5}, []uint64{5}, now)
 	wantRoom(0, 2*minWindowBytes-110)
 	wantRoom(windowTime, minWindowBytes-110)
-	w.add("m", 1, 1) // the subscription was created again
+	wantRoom(maxUnreadAge, 0)
+	w.add("m", 1, 1, now) // the subscription was created again
 	if _, got := w.unread(); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("unread are %v; want only delivery 1", got)
 	}

@@ -23,6 +23,8 @@ type outcome struct {
 	ended      []bool                // lapse: by item; that delivery's end was counted before
 	leases     []leased              // lease: by pull
 	wasPaused  bool                  // pause
+
+	buffered []deliveredMessage // whose leases a seek has ended
 }
 
 func (v *initCommand) apply(s *state) outcome {
@@ -245,15 +247,17 @@ func (v *seekCommand) apply(s *state) outcome {
 		}
 	}
 	sub.generation++
+	var buffered []deliveredMessage
 	for _, to := range v.to {
 		part := &sub.partitions[to.partition]
+		buffered = part.appendBuffered(buffered, to.partition)
 		*part = partition{cursor: to.offset, owner: part.owner, fence: sub.generation, letters: part.letters,
 			frontier: to.offset, nack: part.nack, returned: part.returned}
 		if part.letters.move != nil {
 			part.letters.move.void = true
 		}
 	}
-	return outcome{generation: sub.generation}
+	return outcome{generation: sub.generation, buffered: buffered}
 }
 
 func (v *skipCommand) apply(s *state) outcome {

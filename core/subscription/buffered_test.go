@@ -138,3 +138,29 @@ func TestOnePerKeyWaitsForTheAckThroughAFailover(t *testing.T) {
 	b.ackNamed(first, 0)
 	b.wantGave(pull(3), got{1, 1})
 }
+
+func TestSeekWaitsWhileBufferedMessagesAreSettled(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true, AckDeadline: 10 * time.Second})
+		first := b.bufferedPull("a", 1, 3)
+		must[*call.Moved](b, &call.MoveCursors{Target: target(), To: at(0, 3)})
+		wantBlocked := func(want bool) {
+			t.Helper()
+			if room := b.grant("b", 0).Room; (room == 0) != want {
+				t.Fatalf("hangs is %v: another member has room for %d messages", hangs, room)
+			}
+		}
+		for offset := range model.Offset(2) {
+			b.keepAlive(8 * time.Second)
+			wantBlocked(true)
+			b.ackNamed(first, offset)
+		}
+		wantBlocked(true)
+		if hangs {
+			b.keepAlive(11 * time.Second)
+		} else {
+			b.giveBack("anyone", first, 0, 2)
+		}
+		wantBlocked(false)
+	}
+}

@@ -189,6 +189,9 @@ func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 			}
 		}
 	}
+	if d.seekedLeases.until > h.Now() {
+		at = min(at, d.seekedLeases.until)
+	}
 	for _, r := range d.reservations {
 		if r.expires > h.Now() {
 			at = min(at, r.expires)

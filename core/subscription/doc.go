@@ -43,6 +43,7 @@
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
 //	buffered.go   consumers that cannot drop messages; exactly_once.go  confirmed acks, nacks and extensions
 //	unread.go     leases of messages that a stream's consumer has not read yet
+//	buffered_seek.go  the wait for buffering consumers after a seek
 //
 // The replicated state has one released layout for both modes, so Apply still tells them apart.
 //

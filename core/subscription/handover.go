@@ -169,6 +169,9 @@ func (d *sharedDelivery) earlierReportsEnd(t *terms) model.Mono {
 
 // isBehindBarrier reports whether deliveries must wait, and removes a barrier that has ended.
 func (d *sharedDelivery) isBehindBarrier(h host.Group) bool {
+	if d.seekedLeases.blocksDelivery(h.Now()) {
+		return true
+	}
 	if d.barrier.generation == 0 {
 		return false
 	}

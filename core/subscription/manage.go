@@ -49,6 +49,9 @@ func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID
 	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
 		t := m.terms(h, id)
 		m.delivery(st).seeked(&t)
+		if shared, ok := m.delivery(st).(*sharedDelivery); ok {
+			shared.seekedLeases.add(out.buffered, h.Now(), &t)
+		}
 		ls := m.lead.subscription(id)
 		ls.health.Reset()
 		ls.gate.ForgetProbes()

@@ -73,7 +73,11 @@ func (s *server) streamingPull(ctx context.Context, _ connect.Spec, stream conne
 	}()
 	go p.keepExtendingUnread(ctx)
 	for ; ctx.Err() == nil; p.member.sequence++ {
-		err := retryTransient(ctx, func() error { return p.deliver(ctx) })
+		// A retry must not wait for the window: the failed try may have leased messages that later ones must follow.
+		maxBytes, err := p.awaitWindow(ctx)
+		if err == nil {
+			err = retryTransient(ctx, func() error { return p.deliver(ctx, maxBytes) })
+		}
 		if p.member.isDisplaced(err) {
 			p.member.next()
 		} else if err != nil {
@@ -123,25 +127,17 @@ func (p *pullStream) close(ctx context.Context) {
 
 // deliver pulls once and sends the messages. Repeating a sequence number repeats its messages,
 // so a failed pull leaves no gap in a key's order.
-func (p *pullStream) deliver(ctx context.Context) error {
+func (p *pullStream) deliver(ctx context.Context, maxBytes uint32) error {
 	s, name := p.server, p.first.GetSubscription()
 	sub, err := s.resolveSubscription(ctx, name)
 	if err != nil {
 		return err
 	}
 	p.subscription.Store(sub)
-	maxBytes := maxPullBytes
-	if p.tracksUnread(sub) {
-		maxBytes = min(maxBytes, p.window.room(time.Now()))
-	}
-	if maxBytes == 0 {
-		p.pollWindow(ctx)
-		return nil
-	}
 	onePerKey := sub.exactlyOnce() && library(p.client.Version).reordersWithExactlyOnce()
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member.name, PullSequence: p.member.sequence, Unpacked: true,
 		Client: p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream, OnePerKey: onePerKey},
-		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, uint32(maxBytes)),
+		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxBytes),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),
 		Detached:    &call.Detached{Lease: p.lease(), MaxInFlightBytes: uint64(max(p.first.GetMaxOutstandingBytes(), 0))}}

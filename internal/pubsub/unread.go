@@ -30,32 +30,46 @@ func (p *pullStream) tracksUnread(sub *subscription) bool {
 // keepExtendingUnread runs until the stream ends. It has its own goroutine, because pulls and sends can block.
 func (p *pullStream) keepExtendingUnread(ctx context.Context) {
 	for sleep(ctx, unreadInterval) {
-		p.extendUnread(ctx)
+		try, cancel := context.WithTimeout(ctx, unreadInterval)
+		_ = p.extendUnread(try) // the next call makes up for a failed one
+		cancel()
 	}
 }
 
-// extendUnread also removes from the window what has been read. The next call makes up for a failed one.
-func (p *pullStream) extendUnread(ctx context.Context) {
+// extendUnread also removes from the window what has been read.
+func (p *pullStream) extendUnread(ctx context.Context) error {
 	member, deliveries := p.window.unread()
 	if len(deliveries) == 0 {
-		return
+		return nil
 	}
 	extend := &call.ExtendUnread{Subscription: p.subscription.Load().Ref(), Member: member, Deliveries: deliveries}
 	if time.Since(*p.lastRequest.Load()) < maxClientSilence {
 		extend.Extension = min(p.lease(), unreadExtension)
 	}
-	ctx, cancel := context.WithTimeout(ctx, unreadInterval)
-	defer cancel()
-	if result, err := submit[*call.UnreadExtended](ctx, p.server, extend); err == nil {
+	result, err := submit[*call.UnreadExtended](ctx, p.server, extend)
+	if err == nil {
 		p.window.noteRead(deliveries, result.Deliveries, time.Now())
 	}
+	return err
 }
 
-// pollWindow pauses, and then learns what the client has read. The longer the window is full, the longer it pauses.
-func (p *pullStream) pollWindow(ctx context.Context) {
-	pause := time.Since(p.lastSend) / 4
-	if sleep(ctx, min(max(pause, minWindowPoll), unreadInterval)) {
-		p.extendUnread(ctx)
+// awaitWindow waits until the window has room, and returns the size of the next response.
+func (p *pullStream) awaitWindow(ctx context.Context) (uint32, error) {
+	if !p.tracksUnread(p.subscription.Load()) {
+		return maxPullBytes, nil
+	}
+	for {
+		if room := p.window.room(time.Now()); room > 0 {
+			return uint32(min(room, maxPullBytes)), nil
+		}
+		// The longer the window is closed, the less often it is checked.
+		pause := min(max(time.Since(p.lastSend)/4, minWindowPoll), unreadInterval)
+		if !sleep(ctx, pause) {
+			return 0, ctx.Err()
+		}
+		if err := retryTransient(ctx, func() error { return p.extendUnread(ctx) }); err != nil {
+			return 0, err
+		}
 	}
 }
 

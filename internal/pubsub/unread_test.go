@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -48,6 +49,12 @@ func testStreamWaitsUntilALibraryHasRead(q queue) {
 	q.ok(q.modify(0, q.expect(q.pull(1), "b")...)) // the stream has not taken it
 	q.ok(q.modify(600, ids...))
 	s.expect("b")
+
+	q.publish(large + large)
+	s.expect(large + large)
+	q.ok(q.client.DeleteSubscription(q.Context(), &pubsubpb.DeleteSubscriptionRequest{Subscription: q.sub.GetName()}))
+	_, err := s.Recv()
+	wantError(q.T, err, codes.NotFound, "")
 }
 
 func TestSendWindowFollowsTheRateOfReading(t *testing.T) {

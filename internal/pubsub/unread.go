@@ -42,7 +42,12 @@ func (p *pullStream) extendUnread(ctx context.Context) error {
 	if len(deliveries) == 0 {
 		return nil
 	}
-	extend := &call.ExtendUnread{Subscription: p.subscription.Load().Ref(), Member: member, Deliveries: deliveries}
+	// The native name changes when the topic is deleted.
+	sub, err := p.server.resolveSubscription(ctx, p.first.GetSubscription())
+	if err != nil {
+		return err
+	}
+	extend := &call.ExtendUnread{Subscription: sub.Ref(), Member: member, Deliveries: deliveries}
 	if time.Since(*p.lastRequest.Load()) < maxClientSilence {
 		extend.Extension = min(p.lease(), unreadExtension)
 	}

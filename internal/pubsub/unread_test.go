@@ -45,13 +45,11 @@ func testStreamWaitsUntilALibraryHasRead(q queue) {
 	s := q.streamAs(nodeLibrary, 600)
 	q.publish(large)
 	ids := s.expect(large)
-	q.publish("b")
-	q.ok(q.modify(0, q.expect(q.pull(1), "b")...)) // the stream has not taken it
+	q.publish(large)
+	q.ok(q.modify(0, q.expect(q.pull(1), large)...)) // the stream has not taken it
+	q.ok(q.client.DeleteTopic(q.Context(), &pubsubpb.DeleteTopicRequest{Topic: q.sub.GetTopic()}))
 	q.ok(q.modify(600, ids...))
-	s.expect("b")
-
-	q.publish(large + large)
-	s.expect(large + large)
+	s.expect(large)
 	q.ok(q.client.DeleteSubscription(q.Context(), &pubsubpb.DeleteSubscriptionRequest{Subscription: q.sub.GetName()}))
 	_, err := s.Recv()
 	wantError(q.T, err, codes.NotFound, "")

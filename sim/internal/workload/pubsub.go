@@ -110,7 +110,7 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.at.Partition, d.at.Offset,
 					other.at.Partition, other.at.Offset)
 			}
-			if s == by && (p.sub.Settings.KeyOrdered || !p.mayBeDeleted(other.at)) { // only key order keeps such a lease
+			if s == by && p.mustBeLeased(other) {
 				own++
 			}
 		}
@@ -118,6 +118,16 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 	if by.kind == namedStream && own >= q.MaxInFlight {
 		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, q.MaxInFlight)
 	}
+}
+
+// mustBeLeased reports whether only its own ack or nack can have ended a lease that has not expired.
+func (p *pubsubLoad) mustBeLeased(d *received) bool {
+	if p.sub.Settings.KeyOrdered {
+		return true
+	}
+	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, it acknowledges the message".
+	mayHaveLateAck := !p.exactlyOnce() && p.messages[d.at].succeeded != 0
+	return !mayHaveLateAck && !p.mayBeDeleted(d.at)
 }
 
 func (p *pubsubLoad) noteSuccess(d *received) {

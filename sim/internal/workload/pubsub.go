@@ -125,7 +125,8 @@ func (p *pubsubLoad) mustBeLeased(d *received) bool {
 	if p.sub.Settings.KeyOrdered {
 		return true
 	}
-	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, it acknowledges the message".
+	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, an earlier delivery's ID acknowledges the
+	// message".
 	mayHaveLateAck := !p.exactlyOnce() && p.messages[d.at].succeeded != 0
 	return !mayHaveLateAck && !p.mayBeDeleted(d.at)
 }

@@ -85,6 +85,8 @@ type judge struct {
 	fenceKeys []fenceKey // in order of first mention
 	snapshots map[snapshotKey]map[model.Partition]model.Offset
 	begins    map[ClientID][]Moment // first pulls of a client's processes
+
+	hasSingleAcks map[string]bool // by subscription
 }
 
 type topic struct {
@@ -220,6 +222,7 @@ func (j *judge) part(name string, number model.Partition) *part {
 func (j *judge) index() {
 	j.readPublishes()
 	j.readFinal()
+	j.findSingleAcks()
 	j.readOps()
 	j.readRedrives()
 	for _, p := range j.parts {
@@ -384,6 +387,8 @@ func (j *judge) readOps() {
 			j.readLostPull(op)
 		case op.Leave != nil && op.maybe():
 			j.readLeave(op)
+		case op.Drain != nil && op.maybe():
+			j.readDrain(op)
 		case op.Extend != nil && op.done():
 			sp := j.subPart(op.Extend.Subscription, op.Extend.Partition)
 			sp.extended = append(sp.extended, at)

@@ -92,6 +92,11 @@ func TestExactlyOnceTellsARetryFromAStaleAckAfterAFailover(t *testing.T) {
 	if len(refused) != 2 || refused[0].Offset != 0 || refused[1].Offset != 2 {
 		t.Errorf("refused %+v; want offsets 0 and 2", refused)
 	}
+	extended := must[*call.Acked](b, &call.ExtendLeases{Target: target(), Member: "anyone", Generation: first.Generation,
+		Offsets: at(0, 0, 1, 2), Deliveries: slices.Repeat([]uint64{first.Delivery}, 3)})
+	if !slices.Equal(extended.Refused, refused) {
+		t.Errorf("refused the extensions %+v; want those of the expired leases", extended.Refused)
+	}
 	if acked := b.ackNamed(second, 0, 2); len(acked.Refused) > 0 || acked.Results[0].Cursor != 3 {
 		t.Errorf("got %+v; want cursor 3", acked)
 	}
@@ -115,5 +120,47 @@ func TestEndedLeasesAreBoundedAndIndependentOfRuns(t *testing.T) {
 	}
 	if whole.wasAckedBy(&returned{delivery: 2}) || !whole.wasAckedBy(&returned{delivery: 3, offset: 3}) {
 		t.Error("a forgotten lease must not be confirmed, and a known one must be")
+	}
+}
+
+func TestOnePerKeyWaitsForTheAckThroughAFailover(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	pull := func(sequence uint64) *call.Delivered {
+		b.grant("a", sequence)
+		req := b.detachedRead(sequence, 0, 3)
+		req.Member, req.Buffered = "a", call.Buffered{On: true, OnePerKey: true}
+		return must[*call.Delivered](b, req)
+	}
+	first := pull(1)
+	b.wantGave(first, got{0, 1})
+	b.restartFromSnapshot()
+	b.wantGave(pull(2))
+	b.ackNamed(first, 0)
+	b.wantGave(pull(3), got{1, 1})
+}
+
+func TestSeekWaitsWhileBufferedMessagesAreSettled(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true, AckDeadline: 10 * time.Second})
+		first := b.bufferedPull("a", 1, 3)
+		must[*call.Moved](b, &call.MoveCursors{Target: target(), To: at(0, 3)})
+		wantBlocked := func(want bool) {
+			t.Helper()
+			if room := b.grant("b", 0).Room; (room == 0) != want {
+				t.Fatalf("hangs is %v: another member has room for %d messages", hangs, room)
+			}
+		}
+		for offset := range model.Offset(2) {
+			b.keepAlive(8 * time.Second)
+			wantBlocked(true)
+			b.ackNamed(first, offset)
+		}
+		wantBlocked(true)
+		if hangs {
+			b.keepAlive(11 * time.Second)
+		} else {
+			b.giveBack("anyone", first, 0, 2)
+		}
+		wantBlocked(false)
 	}
 }

@@ -15,9 +15,11 @@ const (
 	pubsubEndsOnLast   = "a key ends on its last message"
 	pubsubExactlyOnce  = "exactly one delivery is confirmed"
 	pubsubFlowControl  = "flow control survives a reconnect"
+	pubsubOnePerKey    = "a subscriber that reorders holds one message per key"
 	pubsubLosesNothing = "a subscriber handles every message"
 
 	probeSubscriberReconnects = "subscriber reconnects with leases"
+	probeUnreadExtended       = "stream extends unread messages"
 	probeAckRefused           = "exactly-once ack refused"
 )
 
@@ -43,6 +45,8 @@ type subscribedMessage struct {
 	latest    uint64 // the last delivery that was received
 	succeeded uint64 // the last one whose handler succeeded
 	confirmed uint64 // the one whose ack was confirmed, with exactly-once delivery
+	// lateAck is a try of an ack that the network holds back until the message is delivered again.
+	lateAck *call.Ack
 }
 
 func (r *Runner) startPubSub() {
@@ -83,7 +87,7 @@ func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
 }
 
 // checkReceived compares a delivery with the earlier ones that are not settled, and whose leases must last.
-func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
+func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 	w, m := p.run.World, p.messages[d.at]
 	if m == nil {
 		m = &subscribedMessage{key: d.key}
@@ -102,14 +106,29 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, limit uint32) {
 				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.at.Partition, d.at.Offset,
 					s.name, other.at.Partition, other.at.Offset)
 			}
-			if s == by && (p.sub.Settings.KeyOrdered || !p.mayBeDeleted(other.at)) { // only key order keeps such a lease
+			if sameKey && s == by && q.Buffered.OnePerKey {
+				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.at.Partition, d.at.Offset,
+					other.at.Partition, other.at.Offset)
+			}
+			if s == by && p.mustBeLeased(other) {
 				own++
 			}
 		}
 	}
-	if by.kind == namedStream && own >= limit {
-		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, limit)
+	if by.kind == namedStream && own >= q.MaxInFlight {
+		w.Violate(pubsubFlowControl, "%s received a message while it holds %d of %d", by.name, own, q.MaxInFlight)
 	}
+}
+
+// mustBeLeased reports whether only its own ack or nack can have ended a lease that has not expired.
+func (p *pubsubLoad) mustBeLeased(d *received) bool {
+	if p.sub.Settings.KeyOrdered {
+		return true
+	}
+	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, an earlier delivery's ID acknowledges the
+	// message".
+	mayHaveLateAck := !p.exactlyOnce() && p.messages[d.at].succeeded != 0
+	return !mayHaveLateAck && !p.mayBeDeleted(d.at)
 }
 
 func (p *pubsubLoad) noteSuccess(d *received) {
@@ -197,6 +216,9 @@ func (r *Runner) checkSubscribed() {
 				continue
 			case p.exactlyOnce() && m.confirmed == 0:
 				r.World.Violate(pubsubExactlyOnce, "%d@%d is acked, but no ack was confirmed", at.Partition, at.Offset)
+			case m.key != 0 && m.succeeded < m.latest:
+				r.World.Violate(pubsubEndsOnLast, "%d@%d is acked, but the handler of its last delivery did not succeed",
+					at.Partition, at.Offset)
 			case m.key != 0 && previous[m.key] != nil && previous[m.key].succeeded > m.succeeded:
 				r.World.Violate(pubsubEndsOnLast, "%d@%d was not handled again after the previous message of its key",
 					at.Partition, at.Offset)

@@ -80,6 +80,8 @@ type Watch struct {
 	Synced func(path string) error
 	// Wrote is called after bytes [from, to) of a file were written over others.
 	Wrote func(path string, from, to int64) error
+	// Free returns the free bytes of the disk that the watcher plays. Without it, that disk always has room.
+	Free func() (uint64, error)
 }
 
 // Watched is the engine itself, watched from now on.

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -29,6 +30,7 @@ const (
 	// roomForSpares is how much must be free for any to be kept: on a disk that fills,
 	// what is held for speed would be what messages are refused for.
 	roomForSpares = 1 << 30
+	roomInFiles   = 64 // the same, for files of another size
 )
 
 // clearSpares makes the folder of spare files, empty. One that is there from an
@@ -63,6 +65,11 @@ func (e *Engine) discard(g disk.Generation, path string) error {
 
 // roomy says whether the disk has room for files that are kept for their speed alone.
 func (e *Engine) roomy() bool {
+	if e.watch.Free != nil {
+		fileBytes := cmp.Or(uint64(e.watch.FileBytes), roomForSpares/roomInFiles)
+		free, err := e.watch.Free()
+		return err != nil || free >= roomInFiles*fileBytes
+	}
 	if e.watch.Synced != nil {
 		return true // another disk than this one counts
 	}

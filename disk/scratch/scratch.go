@@ -115,7 +115,7 @@ func (e *engine) begin() error {
 		return errors.Join(err, os.RemoveAll(root))
 	}
 	e.inner = inner.Watched(journal.Watch{
-		FileBytes: e.factory.FileBytes, Synced: e.copy.synced, Wrote: e.copy.wrote,
+		FileBytes: e.factory.FileBytes, Synced: e.copy.synced, Wrote: e.copy.wrote, Free: e.truth.Free,
 	})
 	return nil
 }

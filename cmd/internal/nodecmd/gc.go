@@ -13,8 +13,9 @@ const (
 	// filling the memory that it frees.
 	garbagePerScannedByte = 64
 	minGarbageBytes       = 128 << 20
-	// maxGCInterval keeps an idle node, whose heartbeats allocate slowly, from growing to five times its heap.
-	maxGCInterval = 3 * time.Second
+	// maxGCInterval keeps a node that allocates slowly from growing to five times its heap. A collection delays
+	// requests on a busy machine, and one every few seconds doubles the p99 of small messages.
+	maxGCInterval = 30 * time.Second
 )
 
 // gcPercent returns the GOGC value for a heap of liveBytes, of which scanBytes hold pointers.

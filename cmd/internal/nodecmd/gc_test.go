@@ -10,7 +10,8 @@ func TestGCPercentFollowsTheScannedHeap(t *testing.T) {
 	}{
 		{"before the first collection", 0, 0, 500, 400},
 		{"busy small node", 10, 1, 500, 400},
-		{"idle partitions", 10, 8, 4, 100},
+		{"small messages", 20, 8, 8, 400},
+		{"idle partitions", 100, 80, 4, 100},
 		{"replay", 180, 3, 500, 100},
 		{"large cache", 8192, 10, 500, 50},
 		{"many partitions", 300, 40, 500, 400},

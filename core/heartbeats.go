@@ -29,7 +29,8 @@ type heartbeats struct {
 	s       *Shard
 	claims  liveness.Claims
 	checkAt model.Mono // when a peer's state may change
-	sentAt  model.Mono
+	sentAt  model.Mono // 0: never
+	stalls  liveness.Stalls
 }
 
 var _ liveness.View = (*heartbeats)(nil)
@@ -117,6 +118,9 @@ func encodeHeartbeats(packets []heartbeatPacket, elapsed time.Duration) []Send {
 }
 
 func (h *heartbeats) send() {
+	if h.sentAt != 0 {
+		h.stalls.Observe(h.now.Mono.Sub(h.sentAt), h.timing())
+	}
 	h.sentAt = h.now.Mono
 	var packets []heartbeatPacket
 	for _, p := range h.s.peers.all {
@@ -127,7 +131,7 @@ func (h *heartbeats) send() {
 	for _, send := range encodeHeartbeats(packets, 0) {
 		h.emit(send)
 	}
-	h.emit(RepeatHeartbeats{Interval: h.cfg.Timing.Heartbeat, Limit: liveness.MaxStall,
+	h.emit(RepeatHeartbeats{Interval: h.cfg.Timing.Heartbeat, Limit: h.stalls.Limit(),
 		Build: func(elapsed time.Duration) []Send { return encodeHeartbeats(packets, elapsed) }})
 }
 

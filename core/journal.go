@@ -127,7 +127,7 @@ func (j *journalState) done(upto uint64) {
 	if j.disk.Hangs {
 		j.info("the disk has recovered")
 	}
-	bulkBefore := j.bulkBytes
+	waitingBefore := j.waiting
 	var thens []func()
 	for len(j.queue) > 0 && j.queue[0].sequence <= upto {
 		q := takeNext(&j.queue, false)
@@ -140,7 +140,7 @@ func (j *journalState) done(upto uint64) {
 			thens = append(thens, q.then)
 		}
 	}
-	j.disk.Progress(j.now.Mono, j.bulkBytes < bulkBefore)
+	j.disk.Progress(j.now.Mono, waitingBefore-j.waiting)
 	for _, then := range thens {
 		then()
 	}

@@ -146,7 +146,7 @@ func New(cfg Config) *Shard {
 	s.heartbeats = heartbeats{env: e, s: s, checkAt: model.Never}
 	s.leaders.s = s
 	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade,
-		markAt: model.Never, disk: stall.Disk{At: model.Never}}
+		markAt: model.Never, disk: stall.Disk{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}

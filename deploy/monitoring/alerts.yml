@@ -59,6 +59,13 @@ groups:
         annotations:
           summary: "Leaders keep changing"
           runbook: docs/operations/runbook.md#tapedeckfrequentelections
+      - alert: TapedeckNodeLate
+        expr: rate(tapedeck_shard_late_heartbeats_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} is short of CPU time, and delays requests"
+          runbook: docs/operations/runbook.md#tapedecknodelate
       - alert: TapedeckRepairSuspended
         expr: max by (job) (tapedeck_repair_suspended) == 1
         for: 5m

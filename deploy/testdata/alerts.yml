@@ -21,6 +21,8 @@ TapedeckSystemGroupsUnderReplicated:
 TapedeckFrequentElections:
   - ['tapedeck_elections_total', 5+0x200, 5+10x200]
   - ['tapedeck_leaders', 10+0x200, 10+0x200]
+TapedeckNodeLate:
+  - ['tapedeck_shard_late_heartbeats_total', 0+1x200, 0+300x200]
 TapedeckRepairSuspended:
   - ['tapedeck_repair_suspended', 0+0x200, 1+0x200]
 TapedeckRebalanceBlocked:

@@ -41,7 +41,7 @@
 //  1. Pass every valid packet to Heard, every lost connection to Close, and a new process to Restart.
 //  2. Call Check once per interval and at Deadline, with a time up to which all arrivals were passed on.
 //  3. Send the result of Heartbeat once per interval, ahead of all other traffic. Repeat it while the event loop is
-//     busy, but for at most MaxStall, so that a node whose loop is stuck becomes Silent.
+//     busy, but for at most Stalls.Limit, so that a node whose loop is stuck becomes Silent.
 //  4. Keep Claims equal to what the replicas lead and follow.
 //
 // Before cluster version 6 a hello takes the place of the heartbeat, and its response is the confirmation. There are

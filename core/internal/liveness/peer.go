@@ -7,9 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// MaxStall is how long heartbeats are repeated for an event loop that completes no step.
-const MaxStall = 2 * time.Second
-
 // State is what this node thinks of a peer.
 type State uint8
 

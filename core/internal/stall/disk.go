@@ -17,20 +17,25 @@ import (
 const (
 	diskLookEvery = 500 * time.Millisecond
 	diskHangsFrom = 4 // looks in a row at which a sync is owed and nothing has become durable since the one before
-	// A disk that was slow with bulk data is saturated rather than stalled, and so are probably those of the other nodes.
-	// For saturatedFor, it gets saturatedFactor times as many looks.
+	// A disk that was slow soon after it took Disk.BusyBytes in a second is saturated rather than stalled, and so are
+	// probably those of the other nodes. For saturatedFor, it gets saturatedFactor times as many looks. A failing disk
+	// cannot keep up that rate, so it cannot renew this.
 	saturatedFor    = 10 * time.Second
 	saturatedFactor = 5
 )
 
 // Disk looks at the journal while it owes a sync.
 type Disk struct {
-	At    model.Mono // of the next look; starts at model.Never
-	Hangs bool
+	At        model.Mono // of the next look; starts at model.Never
+	Hangs     bool
+	BusyBytes int
 
 	durable uint64 // as it was at the last look
 	looks   int    // that saw the same
 
+	bytes          int // durable in the second that ends at secondEnd
+	secondEnd      model.Mono
+	busyUntil      model.Mono
 	saturatedUntil model.Mono
 }
 
@@ -68,13 +73,20 @@ func (d *Disk) Look(now model.Mono, synced, durable uint64) bool {
 // Stalled returns for how long no record has become durable.
 func (d *Disk) Stalled() time.Duration { return time.Duration(d.looks) * diskLookEvery }
 
-// Saturated reports whether the disk has lately been slow with bulk data.
+// Saturated reports whether the disk has lately been slow under heavy load.
 func (d *Disk) Saturated(now model.Mono) bool { return now < d.saturatedUntil }
 
-// Progress is called when records became durable, with whether any of them was a bulk record.
-func (d *Disk) Progress(now model.Mono, bulk bool) {
-	if bulk && d.looks > 0 {
+// Progress is called with the size of the records that became durable.
+func (d *Disk) Progress(now model.Mono, bytes int) {
+	if wasSlow := d.looks > 0; wasSlow && now < d.busyUntil {
 		d.saturatedUntil = now.Add(saturatedFor)
+	}
+	if now >= d.secondEnd {
+		d.bytes, d.secondEnd = 0, now.Add(time.Second)
+	}
+	d.bytes += bytes / (1 + int(d.Stalled()/time.Second)) // a slow sync's records took several seconds
+	if d.bytes >= d.BusyBytes {
+		d.busyUntil = now.Add(saturatedFor)
 	}
 	d.looks, d.Hangs = 0, false
 }

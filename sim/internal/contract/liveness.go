@@ -41,6 +41,7 @@ func nodeLiveness(c *cluster) {
 		c.wait(balanceTime)
 	}
 	r.keepsLeaders("a pause of all nodes", r.pauseAll)
+	c.wait(2 * time.Second) // stalls that follow each other closely add up
 	r.keepsLeaders("a long step", r.blockBriefly)
 	r.keepsLeaders("a CPU limit", r.limitCPU)
 	r.keepsLeaders("a lost commit notice", r.loseCommitNotice)

@@ -101,7 +101,8 @@ func (c *cluster) bulkOverload() {
 func (c *cluster) bulkStalls() {
 	bandwidth, n := c.Net.Bandwidth, c.anyNode()
 	c.Net.Bandwidth = 0
-	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, c.options.Timing.Election * 3 / 2} {
+	long := min(c.options.Timing.Election*5/2, 1500*time.Millisecond) // a loop that is stuck for two seconds has failed
+	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, long} {
 		c.once(publishTo(2, bulkMessage()))
 		c.wait(c.options.Timing.Heartbeat)
 		n.BlockLoop(true)

@@ -134,3 +134,13 @@ func (h gateHost) HasReplica(g model.GroupID) bool { return h.s.byGroup[g] != ni
 func (h gateHost) Respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error) {
 	h.s.peers.respond(to, ask, resp, err)
 }
+
+// Follower implements watch.ServerHost.
+func (h gateHost) Follower(n model.NodeID, g model.GroupID) watch.Follower {
+	m := h.s.byGroup[g]
+	if m == nil {
+		return watch.Follower{}
+	}
+	replicates, hasCommitted := m.r.FollowerOn(n)
+	return watch.Follower{Replicates: replicates, HasCommitted: hasCommitted}
+}

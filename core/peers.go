@@ -18,6 +18,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -76,6 +77,7 @@ type peerSet struct {
 		header(to model.Incarnation) header
 	}
 	heartbeats *heartbeats
+	watches    *watch.Server
 
 	all     []*peer    // by name
 	tellAt  model.Mono // when appends that wait are looked at
@@ -255,7 +257,8 @@ func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message, is
 	if t := m.GetType(); (t == pb.MsgApp || t == pb.MsgAppResp) && ps.cfg.Timing.Tell >= 0 {
 		waiting := &p.tells[raftLane(m)]
 		isNotice := t == pb.MsgApp && len(m.GetEntries()) == 0
-		if (isNotice || isRepeatedAck) && g != model.MetaGroup && !ps.cfg.Choice.Rare(choice.TellNow) {
+		isAwaited := g == model.MetaGroup || (isNotice && ps.watches.Watches(to.Node, g))
+		if (isNotice || isRepeatedAck) && !isAwaited && !ps.cfg.Choice.Rare(choice.TellNow) {
 			ps.tellAt = min(ps.tellAt, waiting.Hold(g, m, ps.now.Mono.Add(ps.noticeDelay(p, isNotice))))
 			return
 		}
@@ -264,8 +267,8 @@ func (ps *peerSet) sendRaft(g model.GroupID, to model.Replica, m *pb.Message, is
 	ps.putRaft(p, g, m)
 }
 
-// noticeDelay is how long a message may wait for a packet. Consumers wait for a follower's commit index only if
-// they read in its rack.
+// noticeDelay is how long a message may wait for a packet. Consumers at other nodes wait for a follower's commit
+// index only if they read in its rack.
 func (ps *peerSet) noticeDelay(p *peer, isCommitNotice bool) time.Duration {
 	if isCommitNotice && p.hasRack {
 		return ps.cfg.Timing.Tell

@@ -150,7 +150,8 @@ func New(cfg Config) *Shard {
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
 	s.copier = copier{env: e, s: s, asks: map[uint64]*member{}, syncs: map[uint64]*member{}}
-	s.watchServer = watch.NewServer(gateHost{s}, &s.watermarks)
+	s.watchServer = watch.NewServer(gateHost{s}, &s.watermarks, cfg.Probe)
+	s.peers.watches = s.watchServer
 	s.gate = gateway.New(gateway.Config{TryTimeout: cfg.Timing.TryTimeout, LeaderWait: cfg.Timing.LeaderWait,
 		MaxRequests: cfg.Limits.Requests, Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack,
 		ReadBytes: (cfg.Limits.StepBytes + 1) / 2, AppendWindowBytes: cfg.Limits.AppendWindowBytes,

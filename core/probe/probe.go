@@ -122,6 +122,9 @@ const (
 	PullSkips           Point = "pull told of messages that retention took"
 	PullOverlapped      Point = "pull served that was sent ahead of the previous response"
 	PullNearer          Point = "pull told which node leads all that it reads"
+	GrantIncremental    Point = "grant lists only the changed partitions"
+	ReportDeferred      Point = "watcher learns of a commit from its own replica"
+	FollowerLate        Point = "watcher gets a report because its replica is late"
 	WatchMoved          Point = "watched partition is not led by the node asked"
 	WatchReplaced       Point = "watch session fails"
 	WatchByRead         Point = "partition watched by a read, in an older cluster"
@@ -176,7 +179,7 @@ func Points() []Point {
 		ReadOvertaken, SegmentRolledBySize, SegmentRolledByAge, Trimmed,
 		TriedAgain, OutcomeUnknown, HintFollowed, ReadNear, NotForwarded, RefusedAfterUnknown, NoLeader, SplitAnew,
 		PullReplayed, PullOvertaken, PullAnew, PullSkips, PullNearer, PullOverlapped,
-		WatchMoved, WatchReplaced, WatchByRead,
+		GrantIncremental, ReportDeferred, FollowerLate, WatchMoved, WatchReplaced, WatchByRead,
 		SubscriptionExpired, NackProposed, StateFull,
 		MemberTaken, PartitionReleased, SeekAwaitsHandlers,
 	}

@@ -28,3 +28,18 @@ func (r *Replica) Followers(visit func(follower model.Replica, lag uint64, curre
 		visit(r.peers[id], r.applied-min(has, r.applied), kind == raft.ProgressTypePeer && pr.Match >= r.past)
 	})
 }
+
+// FollowerOn reports whether a leader sends each new entry to a replica on a node, and whether that has stored all
+// committed entries.
+func (r *Replica) FollowerOn(node model.NodeID) (replicates, hasCommitted bool) {
+	if !r.leading {
+		return false, false
+	}
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if r.peers[id].Node == node && pr.State == tracker.StateReplicate && r.isActive(id) {
+			replicates = pr.Next > r.commit
+			hasCommitted = pr.Match >= r.commit
+		}
+	})
+	return replicates, hasCommitted
+}

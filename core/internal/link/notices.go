@@ -15,9 +15,8 @@ import (
 // waits is dropped for it. Any other packet to the peer takes it along; only when there
 // is none in time it goes by itself. The follower's response repeats its last one, and waits likewise.
 //
-// Nobody waits for what a follower has applied, but for meta's, which every
-// gateway reads from its own memory: those are not held back. Raft lets messages
-// come late and be lost, and takes one of an older term for neither.
+// Notices of the metadata group, and of partitions for which a consumer waits at the follower's node, are not held
+// back. Raft lets messages come late and be lost, and takes one of an older term for neither.
 type notice struct {
 	group model.GroupID
 	m     *pb.Message

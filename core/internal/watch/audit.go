@@ -37,7 +37,8 @@ func (w *Watcher) Audit(a *audit.Report) {
 // Audit checks the sessions of other nodes.
 func (sv *Server) Audit(a *audit.Report) {
 	for _, s := range sv.sessions {
-		a.Require("a poll with changes is answered", !s.isPolled || len(s.changed) == 0)
+		a.Require("a poll with urgent changes is answered", !s.isPolled || !s.isUrgent)
+		a.Require("a late follower has a timer", len(s.awaited) == 0 || sv.checkAt <= s.checkAt)
 		a.Require("a watch session has a timer", sv.next <= s.due)
 	}
 	a.Pending("watch sessions", len(sv.sessions))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 const (
@@ -13,6 +14,11 @@ const (
 	maxPartitionsPerCall = 4096
 	// sessionTimeout is how long a session outlasts its last call.
 	sessionTimeout = 5 * time.Second
+	// followerPatience is how long a report waits for the watching node's follower to store the messages.
+	followerPatience = 10 * time.Millisecond
+	// checkSlack is how much later the check may come. A busy node has an earlier Tick anyway, and a timer would wake
+	// a thread for every few messages.
+	checkSlack = 50 * time.Millisecond
 )
 
 // ServerHost is the shard as its Server sees it.
@@ -22,14 +28,27 @@ type ServerHost interface {
 	Leader(g model.GroupID) (model.NodeID, bool)
 	// Respond answers another node's call.
 	Respond(to model.NodeID, ask uint64, resp call.Response, err *model.Error)
+	// Follower returns the state of a node's replica of a partition that is led here.
+	Follower(n model.NodeID, g model.GroupID) Follower
+}
+
+// Follower is the state of a replica as its leader knows it.
+type Follower struct {
+	Replicates   bool // it gets each new entry at once
+	HasCommitted bool // it has stored all committed entries
 }
 
 // Server tells other nodes when the partitions that they watch here change. Each node has at most one session.
+//
+// A node with a follower gets raft's commit notice instead of a report, and then reads the messages from its own
+// replica. The report follows with the next response, or after followerPatience if the follower is late.
 type Server struct {
 	h        ServerHost
 	table    *Table
+	probe    probe.Func
 	sessions []*servedSession
 	next     model.Mono // no session is due before
+	checkAt  model.Mono // no follower is late before
 }
 
 type servedSession struct {
@@ -38,6 +57,10 @@ type servedSession struct {
 	partitions map[model.GroupID]servedPartition
 	changed    []model.GroupID
 	waiter     *Waiter
+	isUrgent   bool // some of the changes cannot wait for the end of the poll
+
+	awaited []model.GroupID // changed partitions whose follower may still lack the messages
+	checkAt model.Mono      // if there are any
 
 	sync, synced uint64 // the latest that was asked for, and that was reported
 	beforeSync   int    // the changes to report until they are equal
@@ -47,17 +70,18 @@ type servedSession struct {
 	due      model.Mono // end of the poll, or else of the session
 }
 
-// servedPartition is either watched or in servedSession.changed. A removed one stays until that ends, so that adding
+// servedPartition is watched, in servedSession.changed, or both. A removed one stays until that ends, so that adding
 // it again cannot make a second watch.
 type servedPartition struct {
+	start     model.Offset // as last reported
 	isWatched bool
 	isChanged bool
 	isRemoved bool
 }
 
 // NewServer returns a server without sessions.
-func NewServer(h ServerHost, table *Table) *Server {
-	return &Server{h: h, table: table, next: model.Never}
+func NewServer(h ServerHost, table *Table, probes probe.Func) *Server {
+	return &Server{h: h, table: table, probe: probes, next: model.Never, checkAt: model.Never}
 }
 
 // Serve takes a call of a session, and reports whether the request was one.
@@ -92,15 +116,74 @@ func (sv *Server) open(node model.NodeID, id uint64) {
 	s := &servedSession{node: node, id: id, partitions: map[model.GroupID]servedPartition{}}
 	s.waiter = NewWaiter(func(changed []int) {
 		for _, i := range changed {
-			group := model.GroupID(i)
-			p := s.partitions[group]
-			p.isWatched = false
-			s.markChanged(group, p)
+			sv.takeChange(s, model.GroupID(i))
 		}
 		sv.respondIfChanged(s)
 	})
 	sv.sessions = append(sv.sessions, s)
 	sv.setDue(s, sessionTimeout)
+}
+
+// takeChange follows the end of a partition's watch.
+func (sv *Server) takeChange(s *servedSession, group model.GroupID) {
+	p, bounds := s.partitions[group], sv.table.Replica(group)
+	p.isWatched = false
+	var follower Follower
+	if onlyGrew := bounds.Led && bounds.Start == p.start; onlyGrew && !p.isRemoved {
+		follower = sv.h.Follower(s.node, group)
+	}
+	if !follower.Replicates {
+		s.isUrgent = s.isUrgent || !p.isRemoved
+		s.markChanged(group, p)
+		return
+	}
+	sv.probe.Hit(probe.ReportDeferred)
+	sv.watch(s, group, &p)
+	s.markChanged(group, p)
+	if follower.HasCommitted || s.isUrgent {
+		return
+	}
+	if len(s.awaited) == 0 {
+		s.checkAt = sv.h.Now().Add(followerPatience)
+		sv.checkAt = min(sv.checkAt, s.checkAt)
+	}
+	s.awaited = append(s.awaited, group)
+}
+
+func (sv *Server) watch(s *servedSession, group model.GroupID, p *servedPartition) {
+	p.isWatched = true
+	sv.table.partitions[group].watch(watch{s.waiter, int(group), sv.table.Replica(group).End})
+}
+
+// checkFollowers reports the changes of the sessions whose follower is late.
+func (sv *Server) checkFollowers(now model.Mono) {
+	sv.checkAt = model.Never
+	for _, s := range sv.sessions {
+		if len(s.awaited) == 0 {
+			continue
+		}
+		if now < s.checkAt {
+			sv.checkAt = min(sv.checkAt, s.checkAt)
+			continue
+		}
+		isLate := func(group model.GroupID) bool { return !sv.h.Follower(s.node, group).HasCommitted }
+		if len(s.changed) > 0 && slices.ContainsFunc(s.awaited, isLate) {
+			sv.probe.Hit(probe.FollowerLate)
+			s.isUrgent = true
+		}
+		s.awaited = s.awaited[:0]
+		sv.respondIfChanged(s)
+	}
+}
+
+// Watches reports whether a node's session has a partition. The host must then send its commit notices at once.
+func (sv *Server) Watches(node model.NodeID, group model.GroupID) bool {
+	i := sv.index(node)
+	if i < 0 {
+		return false
+	}
+	p, exists := sv.sessions[i].partitions[group]
+	return exists && !p.isRemoved
 }
 
 func (sv *Server) index(node model.NodeID) int {
@@ -138,6 +221,7 @@ func (sv *Server) update(s *servedSession, req *call.UpdateWatch) {
 	for _, group := range req.Add {
 		p := s.partitions[group]
 		p.isRemoved = false
+		s.isUrgent = true
 		s.markChanged(group, p)
 	}
 	if req.Sync > s.sync {
@@ -165,7 +249,7 @@ func (s *servedSession) store(group model.GroupID, p servedPartition) {
 }
 
 func (sv *Server) respondIfChanged(s *servedSession) {
-	if s.isPolled && (len(s.changed) > 0 || s.synced < s.sync) {
+	if s.isPolled && (s.isUrgent || s.synced < s.sync) {
 		sv.respond(s)
 	}
 }
@@ -181,17 +265,18 @@ func (sv *Server) respond(s *servedSession) {
 		if bounds.Led {
 			report.Led = true
 			report.Start, report.End = bounds.Start, bounds.End
+			p.start = bounds.Start
 		} else if leader, known := sv.h.Leader(group); known {
 			report.Leader = leader
 		}
 		if bounds.Led && !p.isWatched && !p.isRemoved {
-			p.isWatched = true
-			sv.table.partitions[group].watch(watch{s.waiter, int(group), bounds.End})
+			sv.watch(s, group, &p)
 		}
 		p.isChanged = false
 		s.store(group, p)
 	}
 	s.changed = slices.Delete(s.changed, 0, n)
+	s.isUrgent = len(s.changed) > 0
 	s.beforeSync = max(0, s.beforeSync-n)
 	if s.beforeSync == 0 {
 		s.synced = s.sync
@@ -208,11 +293,19 @@ func (sv *Server) setDue(s *servedSession, after time.Duration) {
 }
 
 // Next is when Tick may have something to do.
-func (sv *Server) Next() model.Mono { return sv.next }
+func (sv *Server) Next() model.Mono {
+	if sv.checkAt == model.Never {
+		return sv.next
+	}
+	return min(sv.next, sv.checkAt.Add(checkSlack))
+}
 
 // Tick ends the polls and sessions whose time is up.
 func (sv *Server) Tick() {
 	now := sv.h.Now()
+	if now >= sv.checkAt {
+		sv.checkFollowers(now)
+	}
 	if now < sv.next {
 		return
 	}

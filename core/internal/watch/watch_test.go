@@ -36,6 +36,9 @@ type cluster struct {
 	// delay returns how long a packet takes. It is lost if that is negative.
 	delay func() time.Duration
 
+	// follower is the watching node's replica of every partition, as the leaders see it.
+	follower Follower
+
 	calls   int
 	pending map[uint64]func(call.Response, *model.Error)
 }
@@ -62,7 +65,7 @@ func newCluster(t rapid.TB, version compat.Version, partitions int) *cluster {
 	c.watcher = New(watching{c}, &c.table, nil)
 	for _, name := range leaderNames {
 		l := &leader{c: c}
-		l.server = NewServer(l, &l.table)
+		l.server = NewServer(l, &l.table, nil)
 		c.leaders[name] = l
 	}
 	for g := range c.logs {
@@ -158,6 +161,8 @@ func (c *cluster) ClusterVersion() compat.Version { return c.version }
 func (c *cluster) Group(id model.GroupID) (*model.Group, bool) {
 	return &model.Group{ID: id, Replicas: []model.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}}, !c.isDeleted
 }
+
+func (l *leader) Follower(model.NodeID, model.GroupID) Follower { return l.c.follower }
 
 func (l *leader) Now() model.Mono { return l.c.now }
 
@@ -336,4 +341,41 @@ func TestNoWakeUpIsLost(t *testing.T) {
 			t.Fatalf("left behind: %v, and %d partitions", left, len(c.table.partitions))
 		}
 	})
+}
+
+func TestAFollowerGetsCommitNoticesInsteadOfReports(t *testing.T) {
+	c := newCluster(t, compat.V5, 1)
+	c.follower = Follower{Replicates: true, HasCommitted: true}
+	c.wait()
+	c.run(100 * time.Millisecond)
+	calls := c.calls
+	for range 5 {
+		c.publish(0)
+		c.run(100 * time.Millisecond)
+		c.audit()
+	}
+	if getsNotices := c.leaders["a"].server.Watches("self", 0); !getsNotices || c.calls != calls {
+		t.Errorf("five messages took %d calls; the node gets notices: %t", c.calls-calls, getsNotices)
+	}
+	c.run(pollWait)
+	if end := c.watcher.Look(0).End; end != 5 {
+		t.Errorf("after the end of the poll, the reported end is %d", end)
+	}
+}
+
+func TestALateFollowerGetsAReport(t *testing.T) {
+	c := newCluster(t, compat.V5, 1)
+	c.follower = Follower{Replicates: true}
+	_, ready := c.wait()
+	c.run(100 * time.Millisecond)
+	c.publish(0)
+	c.run(followerPatience / 2)
+	c.audit()
+	if len(*ready) > 0 {
+		t.Fatal("the report did not wait for the follower")
+	}
+	c.run(followerPatience + checkSlack)
+	if len(*ready) != 1 {
+		t.Error("the waiter has not learned of the message")
+	}
 }

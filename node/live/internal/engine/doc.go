@@ -23,7 +23,7 @@
 //   - Segments are fsynced concurrently with appends, so a checkpoint does not pause publishing.
 //   - Packet checksums are derived from batch checksums or verified outside the loop.
 //   - Commit notifications and the responses to them wait for the next packet (core.Timing.Tell), so a
-//     single message needs four packets instead of eight.
+//     single message needs four packets instead of eight. A consumer at a follower's node adds one.
 //   - Journal records that need no sync, and small batches for a segment, are written later in groups
 //     (package node), which saves a thread wakeup for each.
 //   - Buffers for segment reads, packets and the Go client's responses are not cleared before the read.

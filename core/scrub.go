@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -73,9 +74,10 @@ func (sr *segmentReader) scrubMore() {
 	if !sc.running && len(members) > 0 {
 		sc.scrubPosition = scrubPosition{running: true, last: members[len(members)-1].id, checked: sc.checked}
 	}
-	for _, m := range members {
+	current, _ := slices.BinarySearchFunc(members, sc.group, compareMember)
+	for _, m := range members[current:] {
 		p, ok := m.partition()
-		if !ok || m.id < sc.group || m.id > sc.last || m.emptying {
+		if !ok || m.id > sc.last || m.emptying {
 			continue
 		}
 		if m.id > sc.group || sc.end == 0 {

@@ -217,11 +217,16 @@ func (ps *peerSet) missing(m *member) (out []model.NodeID) {
 	if !m.r.Leading() {
 		return nil
 	}
+	// Each node asks this of all its leaders every second. The live followers of a settled one have its whole log.
+	isSettled := !m.awake && !m.dirty && m.r.Group().Change.ID == 0
 	for _, r := range m.r.Group().Replicas {
 		if r.ID == m.r.Self() {
 			continue
 		}
-		if p := ps.get(r.Node); !p.acceptsCalls() || p.inc.Disk != r.Disk || !m.r.InSync(r.ID) {
+		p := ps.get(r.Node)
+		isThere := p.acceptsCalls() && p.inc.Disk == r.Disk
+		inSync := isThere && ((isSettled && p.isLive() && m.r.Has(r.ID)) || m.r.InSync(r.ID))
+		if !inSync {
 			out = append(out, r.Node)
 		}
 	}

@@ -39,6 +39,7 @@ type Grant struct {
 
 	FlowControl FlowControl // as in Pull; it needs cluster version 5
 	Client      ClientInfo  // it needs cluster version 6
+	Incremental Incremental // it needs cluster version 6
 }
 
 // Granted answers Grant. With a PullSequence seen before, Ranges are those of
@@ -57,6 +58,7 @@ type Granted struct {
 	Skipped    []Range // told until confirmed by the next pull
 	// Withheld says that the request's flow control has left out a partition, which the next ack may open.
 	Withheld bool
+	Idle     *IdleGrant // only if the request was Incremental, and then not always
 }
 
 // Deliver tells the coordinator what a pull is about to hand out; only after its

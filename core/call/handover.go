@@ -80,9 +80,11 @@ func grantFields() tagged.Fields[any] {
 		wire.Uint(c, &f.Concurrency)
 	}
 	client := from(func(m *Grant) *ClientInfo { return &m.Client })
+	incremental := from(func(m *Grant) *Incremental { return &m.Incremental })
 	return tagged.Of(
 		tagged.Value(1, "flow control per partition", compat.V5, flow, code),
-		tagged.Value(2, diagnosing, compat.V6, client, codeClientInfo))
+		tagged.Value(2, diagnosing, compat.V6, client, codeClientInfo),
+		tagged.Value(3, incrementalGrant, compat.V6, incremental, codeIncremental))
 }
 
 func deliverFields() tagged.Fields[any] {
@@ -95,7 +97,10 @@ func deliverFields() tagged.Fields[any] {
 
 func grantedFields() tagged.Fields[any] {
 	withheld := from(func(m *Granted) *bool { return &m.Withheld })
-	return tagged.Of(tagged.Value(1, "flow control per partition", compat.V5, withheld, (*wire.Codec).Bool))
+	idle := from(func(m *Granted) **IdleGrant { return &m.Idle })
+	return tagged.Of(
+		tagged.Value(1, "flow control per partition", compat.V5, withheld, (*wire.Codec).Bool),
+		tagged.Value(2, incrementalGrant, compat.V6, idle, codeIdleGrant))
 }
 
 // Kind implements Request.

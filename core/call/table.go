@@ -252,7 +252,7 @@ func coordinatorRequests() []row {
 				variantOf(144, v2, func(r *Grant) bool { return r.Detached != nil },
 					func() *Grant { return &Grant{Detached: &Detached{}} }),
 			}},
-		{call: is[WatchGrant](), kind: 146, since: v2, response: is[GrantWatched](),
+		{call: is[WatchGrant](), kind: 146, since: v2, response: is[GrantWatched](), fields: watchGrantFields(),
 			effect: reads, repeatable: always,
 			wait: from(func(r *WatchGrant) time.Duration { return r.Wait })},
 		{call: is[Deliver](), kind: 34, since: v1, response: is[Delivered](), fields: deliverFields(),

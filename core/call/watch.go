@@ -16,6 +16,7 @@ type WatchGrant struct {
 	Ranges      []Range          // of the grant
 	MaxInFlight uint32           // as in Grant
 	Wait        time.Duration
+	Idle        GrantID // of the grant's idle ranges, if any
 }
 
 // GrantWatched is the response to WatchGrant.

@@ -28,6 +28,7 @@ func (g *Gateway) Audit(a *audit.Report) {
 		a.Require("only open requests wait for the catalog", !w.rq.done && w.timeout.place > 0)
 	}
 	g.watcher.Audit(a)
+	g.pulls.Audit(a)
 	for _, c := range g.window.started {
 		a.Require("only open calls use the append window", g.asks[c.id] == c && !c.queued)
 	}

@@ -77,6 +77,7 @@ func New(cfg Config, h Host) *Gateway {
 		lookups:  timeindex.Service{Unpack: cfg.Unpack},
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 	g.watcher = watch.New(watchHost{h, g}, g.node.Watermarks(), cfg.Probe)
+	g.pulls.Watcher = g.watcher
 	g.watchCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
 	return g
 }
@@ -306,7 +307,7 @@ func (g *Gateway) sortedAsks() []*ask {
 
 // Next is when Tick has something to do.
 func (g *Gateway) Next() model.Mono {
-	return min(g.timers.next(), g.lookups.Next(), g.watcher.Next())
+	return min(g.timers.next(), g.lookups.Next(), g.watcher.Next(), g.pulls.Next())
 }
 
 // Tick carries out what is due.
@@ -314,6 +315,7 @@ func (g *Gateway) Tick() {
 	g.fireTimers()
 	g.lookups.Tick(g.h.Now())
 	g.wakeWaiters()
+	g.pulls.Tick(g.h.Now())
 	g.watcher.Tick()
 }
 

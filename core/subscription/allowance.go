@@ -35,7 +35,7 @@ func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
 		return a // an earlier leader may have given out the pool, and only a report tells
 	}
 	a.pool = subtractOrZero(buffer, a.reserved*concurrency)
-	for _, p := range owned {
+	for _, p := range d.activeByOwner()[m] {
 		a.pool = subtractOrZero(a.pool, subtractOrZero(d.at(p).buffered(&d.st.partitions[p]), a.reserved))
 	}
 	return a

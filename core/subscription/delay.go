@@ -228,10 +228,16 @@ func (p *partition) delayedFrom(now model.Mono) model.Offset {
 func (s *subscription) nextRedelivery(now model.Mono) model.Mono {
 	at := model.Never
 	for p := range s.partitions {
-		for _, f := range s.partitions[p].failed {
-			if f.until > now {
-				at = min(at, f.until)
-			}
+		at = min(at, s.partitions[p].nextRedelivery(now))
+	}
+	return at
+}
+
+func (p *partition) nextRedelivery(now model.Mono) model.Mono {
+	at := model.Never
+	for i := range p.failed {
+		if until := p.failed[i].until; until > now {
+			at = min(at, until)
 		}
 	}
 	return at

@@ -204,7 +204,7 @@ func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedF
 	b := d.backlog(h, t)
 	for p := range d.st.partitions {
 		part, pb := &d.st.partitions[p], &b.partitions[p]
-		if _, isGranted := granted[model.Partition(p)]; !isGranted && p >= len(granted) && part.edge() == 0 {
+		if _, isGranted := granted.first[model.Partition(p)]; !isGranted && p >= len(granted.first) && part.edge() == 0 {
 			return true // the partition was added after the grant
 		}
 		if pb.ready == 0 && !b.member(mb.joined).keyReady {

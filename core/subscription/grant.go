@@ -135,23 +135,27 @@ func (m *Machine) serveWatch(h host.Group, w *wait, st *subscription, ls *leadSu
 
 // outgrown reports whether a member may read messages that its grant leaves out.
 func (m *Machine) outgrown(h host.Group, st *subscription, mb *member, req *call.WatchGrant) bool {
-	t, granted := m.memberTerms(h, st, mb.id, req.MaxInFlight), make(grantedFrom, len(req.Ranges))
+	t := m.memberTerms(h, st, mb.id, req.MaxInFlight)
 	if t.quota == 0 {
 		return false
 	}
+	granted := grantedFrom{first: make(map[model.Partition]model.Offset, len(req.Ranges)), idle: req.Idle}
 	for _, r := range req.Ranges {
 		if granted.misses(r.Partition, r.From) {
-			granted[r.Partition] = r.From
+			granted.first[r.Partition] = r.From
 		}
 	}
 	return m.delivery(st).hasUngranted(h, mb, granted, &t)
 }
 
-// grantedFrom has the first offset of each granted range.
-type grantedFrom map[model.Partition]model.Offset
+// grantedFrom is a grant that is being watched.
+type grantedFrom struct {
+	first map[model.Partition]model.Offset // of each listed range
+	idle  call.GrantID
+}
 
 func (g grantedFrom) misses(p model.Partition, o model.Offset) bool {
-	from, ok := g[p]
+	from, ok := g.first[p]
 	return !ok || o < from
 }
 

@@ -80,6 +80,7 @@ func (d *orderedDelivery) report(h host.Group, req *call.ReportMember, t *terms)
 			mem.reportedEnd = 0
 			if holdsAny {
 				mem.reportedEnd = last + 1
+				d.activate(p)
 			}
 		}
 		partitions[i] = call.AssignedPartition{Partition: p, Fence: mem.fence}

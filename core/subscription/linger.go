@@ -25,7 +25,7 @@ func (m *Machine) linger(
 	h host.Group, w *wait, mb *member, ls *leadSubscription, resp *call.Granted, session time.Duration,
 ) bool {
 	req := w.req.(*call.Grant)
-	if resp.Replay || len(resp.Ranges) > 0 {
+	if resp.Replay || len(resp.Ranges) > 0 || resp.Idle != nil {
 		return false
 	}
 	now, patience := h.Now(), req.Wait

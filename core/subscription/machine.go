@@ -130,6 +130,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	}
 	if p := m.lead.pending[cmd.sequence]; p != nil {
 		delete(m.lead.pending, cmd.sequence)
+		m.activateChanged(p.command)
 		m.applied(m.host.Of(h), p, out)
 	}
 }

@@ -20,6 +20,7 @@ type orderedDelivery struct {
 	partitions []partitionMemory
 	owned      map[model.MemberID][]model.Partition // ascending; as of ownedAt
 	ownedAt    model.Generation
+	active     activePartitions
 	responses  uint64 // numbers the calls of continuations
 
 	revoking   bool       // some partition is being taken from its owner
@@ -33,6 +34,9 @@ type orderedSession struct {
 	next model.Partition // the next grant begins at or after it
 	run  run
 	flow call.FlowControl // of its latest pull
+
+	grantID         call.GrantID // of its latest grant; 0: that was not incremental
+	grantGeneration model.Generation
 }
 
 // run is a member's pulls that name a sequence. At most one pull is open: the
@@ -74,6 +78,8 @@ type partitionMemory struct {
 	skippedOut  bool
 	seenCursor  model.Offset // the cursor when this memory was last used
 	reportedEnd model.Offset // of what the owner held at its last report
+
+	grantedCursor model.Offset // at the last grant that found it active
 
 	deliveredAt model.Mono // of the latest delivery
 	listedIn    uint64     // the last response that has a continuation for it
@@ -155,13 +161,13 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == kindAssign {
 		return nil, nil
 	}
-	s, now := d.session(req.Member), h.Now()
+	s := d.session(req.Member)
 	replay, err := d.turnRun(s, req)
 	if err != nil {
 		return nil, err
 	}
 	s.flow = req.FlowControl
-	owned, skipping := d.ownedBy(req.Member), d.mayHaveSkips(req.Member)
+	skipping := d.mayHaveSkips(req.Member)
 	d.confirmSkips(skipping, req.PullSequence)
 	resp := &call.Granted{Member: req.Member, Generation: d.st.generation, Replay: replay,
 		Skipped: d.skips(skipping)}
@@ -172,42 +178,78 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 		}
 		return resp, nil
 	}
-	allowed := d.allowance(req.Member, t)
-	first, _ := slices.BinarySearch(owned, s.next)
+	d.grantNew(h, req, resp, t)
+	return resp, nil
+}
+
+// grantNew fills a grant that repeats no earlier one.
+func (d *orderedDelivery) grantNew(h host.Group, req *call.Grant, resp *call.Granted, t *terms) {
+	s, allowed := d.session(req.Member), d.allowance(req.Member, t)
+	resp.Idle = d.beginIdleGrant(h, req, &allowed, t)
+	listed := d.ownedBy(req.Member)
+	if resp.Idle != nil && resp.Idle.Base != 0 {
+		listed = d.activeByOwner()[req.Member]
+	}
+	if resp.Idle == nil && allowed.member > 0 {
+		resp.Ranges = slices.Grow(resp.Ranges, len(listed))
+	}
+	first, _ := slices.BinarySearch(listed, s.next)
 	if t.probing {
-		owned, first = d.probeOrder(owned, first), 0
+		listed, first = d.probeOrder(listed, first), 0
 	}
-	if allowed.member > 0 {
-		resp.Ranges = slices.Grow(resp.Ranges, len(owned))
-	}
-	for i := range owned {
-		p := owned[(first+i)%len(owned)]
-		mem := d.at(p)
-		if !mem.mayDeliver(&d.st.partitions[p], t) {
+	for i := range listed {
+		p := listed[(first+i)%len(listed)]
+		r, isGranted := d.grantPartition(h, p, req, resp, &allowed, t)
+		if resp.Idle != nil && d.at(p).isIdle(&d.st.partitions[p]) {
+			resp.Idle.Idle = append(resp.Idle.Idle, r)
 			continue
 		}
-		from := d.st.partitions[p].cursor
-		if req.PullSequence != 0 {
-			from = max(from, mem.position)
+		if resp.Idle != nil {
+			resp.Idle.Busy = append(resp.Idle.Busy, p)
 		}
-		r := call.Range{Partition: p, From: d.st.partitions[p].acked.free(from), Attempt: 1}
-		room := allowed.of(mem.out(&d.st.partitions[p]))
-		if to := mem.bound(&d.st.partitions[p], r.From, room, now, t); to <= r.From {
-			resp.Withheld = resp.Withheld || (room == 0 && allowed.member > 0)
-			continue
-		} else if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
-			r.To = to // else it is far: the delivery sees to it
+		if isGranted {
+			resp.Ranges = append(resp.Ranges, r)
 		}
-		if part := &d.st.partitions[p]; part.failedAt(r.From) < len(part.failed) {
-			resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
-		}
-		resp.Acked, r.To = d.st.partitions[p].tell(resp.Acked, r, maxTold)
-		resp.Ranges = append(resp.Ranges, r)
 	}
-	if len(resp.Ranges) > 0 && !t.probing {
+	d.deactivateIdle(req.Member)
+
+	switch {
+	case resp.Idle != nil:
+		owned := d.ownedBy(req.Member)
+		turn, _ := slices.BinarySearch(owned, s.next)
+		s.next = owned[turn%len(owned)] + 1
+	case len(resp.Ranges) > 0 && !t.probing:
 		s.next = resp.Ranges[0].Partition + 1
 	}
-	return resp, nil
+}
+
+// grantPartition returns a partition's range, if it has one, and adds to the grant what a gateway needs to read it.
+func (d *orderedDelivery) grantPartition(
+	h host.Group, p model.Partition, req *call.Grant, resp *call.Granted, allowed *allowance, t *terms,
+) (r call.Range, isGranted bool) {
+	mem, part := d.at(p), &d.st.partitions[p]
+	if !mem.mayDeliver(part, t) {
+		return r, false
+	}
+	from := part.cursor
+	if req.PullSequence != 0 {
+		from = max(from, mem.position)
+	}
+	r = call.Range{Partition: p, From: part.acked.free(from), Attempt: 1}
+	room := allowed.of(mem.out(part))
+	to := mem.bound(part, r.From, room, h.Now(), t)
+	if to <= r.From {
+		resp.Withheld = resp.Withheld || (room == 0 && allowed.member > 0)
+		return r, false
+	}
+	if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
+		r.To = to // else it is far: the delivery sees to it
+	}
+	if part.failedAt(r.From) < len(part.failed) {
+		resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
+	}
+	resp.Acked, r.To = part.tell(resp.Acked, r, maxTold)
+	return r, true
 }
 
 // probeOrder rotates a member's partitions, and moves those to the end whose first message has failed.
@@ -318,7 +360,7 @@ func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64)
 
 func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
 	allowed := d.allowance(mb.id, t)
-	for _, p := range d.ownedBy(mb.id) {
+	for _, p := range d.changedSince(mb.id, granted.idle) {
 		part, mem := &d.st.partitions[p], d.at(p)
 		from := part.acked.free(max(part.cursor, mem.position))
 		room := allowed.of(mem.out(part))
@@ -431,6 +473,7 @@ func (d *orderedDelivery) record(
 		}
 		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
 		mem.hold(r.To, now, t.ack)
+		d.activate(r.Partition)
 		added := mem.out(part) - wasOut
 		allowed.take(wasOut, added)
 		leased += added
@@ -456,7 +499,7 @@ func (mem *partitionMemory) mayDeliver(part *partition, t *terms) bool {
 
 func (d *orderedDelivery) memberStatus(_ host.Group, mb *member) memberStatus {
 	status := memberStatus{partitions: d.ownedBy(mb.id)}
-	for _, p := range status.partitions {
+	for _, p := range d.activeByOwner()[mb.id] {
 		status.leased += d.at(p).out(&d.st.partitions[p])
 	}
 	return status
@@ -476,4 +519,5 @@ func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimit
 func (d *orderedDelivery) audit(a *audit.Report) {
 	a.AtMost("sessions of a delivery mode", len(d.runs), len(d.st.members))
 	d.auditLeases(a)
+	d.auditActive(a)
 }

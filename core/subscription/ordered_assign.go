@@ -142,6 +142,7 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 		}
 		if !mem.isMoving() {
 			mem.handover = handover{id: call.HandoverID(h.Rand() | 1), began: now}
+			d.activate(model.Partition(p))
 		}
 		d.revoking = true
 		if d.isDrained(model.Partition(p)) || now >= mem.handover.began.Add(ackDeadline) {

@@ -95,15 +95,17 @@ func (d *orderedDelivery) expire(h host.Group) {
 // room is how many messages more a member may be given.
 func (d *orderedDelivery) room(m model.MemberID, t *terms) uint64 {
 	out, all := uint64(0), uint64(0)
-	for _, p := range d.ownedBy(m) {
+	for _, p := range d.activeByOwner()[m] {
 		out += d.at(p).out(&d.st.partitions[p])
 	}
 	room := t.member - min(out, t.member)
 	if t.total == 0 {
 		return room
 	}
-	for p := range d.st.partitions {
-		all += d.at(model.Partition(p)).out(&d.st.partitions[p])
+	for _, active := range d.activeByOwner() { // order: a sum
+		for _, p := range active {
+			all += d.at(p).out(&d.st.partitions[p])
+		}
 	}
 	return min(room, t.total-min(all, t.total))
 }
@@ -422,4 +424,12 @@ func (d *orderedDelivery) deadline(t *terms) model.Mono {
 	return at
 }
 
-func (d *orderedDelivery) nextChance(h host.Group) model.Mono { return d.st.nextRedelivery(h.Now()) }
+func (d *orderedDelivery) nextChance(h host.Group) model.Mono {
+	at := model.Never
+	for _, active := range d.activeByOwner() { // order: a minimum
+		for _, p := range active {
+			at = min(at, d.st.partitions[p].nextRedelivery(h.Now()))
+		}
+	}
+	return at
+}

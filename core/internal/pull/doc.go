@@ -4,6 +4,7 @@
 //	overlap.go  pulls that a member sends before it has the previous response
 //	read.go     the reads of one round, and which of their messages are taken
 //	wait.go     the wait for new messages, and for a better grant
+//	idle.go     the ranges and watches that an ordered member keeps from pull to pull
 //	plan.go     how many partitions to read at once and how much of each; pure arithmetic
 //	shared.go   what a round does because other members compete for its messages
 //	budget.go   the size of the response
@@ -107,7 +108,9 @@ type Service struct {
 	Probe     probe.Func   // may be nil
 	Unpack    batch.Unpack // nil: compressed batches are not verified
 	ReadBytes int          // limit for the concurrent reads of one pull; 0: none
+	Watcher   Watcher      // nil: every grant is complete
 
+	idleSets  idleSets
 	racks     racks
 	pipelines pipelines
 }

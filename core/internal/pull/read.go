@@ -73,7 +73,9 @@ func (r *round) startReading(wanted uint32) {
 		s.excluded = excluded[granted.Partition]
 		r.open = append(r.open, s)
 	}
-	if len(r.open) == 0 {
+	if r.idle != nil {
+		r.openCandidates()
+	} else if len(r.open) == 0 {
 		r.retry(emptyGrantPause)
 		return
 	}
@@ -111,7 +113,7 @@ func (r *round) skipIdle() {
 	kept, looked := 0, 0
 	for ; looked < len(r.queue) && kept < maxWindow; looked++ {
 		s := r.queue[looked]
-		if s.reads == 0 && r.isIdle(s) {
+		if s.reads == 0 && r.hasNoMessages(s.group, s.rest.From) {
 			continue
 		}
 		// The other partitions would wait for seconds for one that cannot have a leader.
@@ -125,13 +127,13 @@ func (r *round) skipIdle() {
 	r.queue = r.queue[looked-kept:]
 }
 
-// isIdle reports whether the watcher can tell that a partition has no messages for a scan.
-func (r *round) isIdle(s *scan) bool {
+// hasNoMessages reports whether the watcher can tell that a partition has none from an offset on.
+func (r *round) hasNoMessages(group model.GroupID, from model.Offset) bool {
 	if !r.trustsWatcher() {
 		return false
 	}
-	view := r.h.Look(s.group)
-	return view.State != watch.Unknown && view.End <= s.rest.From
+	view := r.h.Look(group)
+	return view.State != watch.Unknown && view.End <= from
 }
 
 // trustsWatcher reports whether the round may leave a partition unread because the watcher knows of no messages.

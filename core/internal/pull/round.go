@@ -45,8 +45,9 @@ type round struct {
 	began   model.Mono
 	ends    model.Mono // end of this round's wait
 	granted *call.Granted
-	open    []*scan // the granted ranges that can be read
-	waited  bool    // for new messages, which a round does at most once
+	open    []*scan  // the granted ranges that can be read
+	idle    *idleSet // has the other granted ranges; may be nil
+	waited  bool     // for new messages, which a round does at most once
 	reader
 	found
 	skipped  []call.Range // to report to the consumer
@@ -115,7 +116,7 @@ func (p *pull) startRound() {
 	r := &round{pull: p, began: p.h.Now(), ends: p.h.Now().Add(wait)}
 	req := &call.Grant{Target: p.target(), Member: c.Member, Static: c.Static, PullSequence: c.PullSequence,
 		MaxMessages: c.MaxMessages, MaxInFlight: c.MaxInFlight, Wait: wait, Follows: c.Follows || c.Ahead,
-		Started: c.Started, Detached: c.Detached}
+		Started: c.Started, Detached: c.Detached, Incremental: p.requestIncremental()}
 	if compat.Active(p.h.Catalog()) >= compat.V5 {
 		req.FlowControl = c.FlowControl
 	}
@@ -153,6 +154,7 @@ func (r *round) onGrant(_ model.NodeID, resp call.Response, err *model.Error) {
 	} else if r.Choice.Rare(choice.PullOne) {
 		wanted = 1
 	}
+	r.takeIdleGrant()
 	r.startReading(wanted)
 }
 

@@ -24,6 +24,8 @@ const (
 	// followerWait is how long a read waits for a follower to apply messages that the leader has reported. The other
 	// reads of the window wait with it.
 	followerWait = 50 * time.Millisecond
+	// hintPausePerRange spaces the searches for a nearer node, which visit all of a member's partitions.
+	hintPausePerRange = 50 * time.Microsecond
 )
 
 // rackFollower is the replica in this node's rack that serves a partition's reads.
@@ -177,6 +179,12 @@ func (r *round) readFromNode(s *scan, req *call.Read, follower model.NodeID) {
 // nextNode returns a better node for the member's next pull, or "". A consumer is sent into its
 // rack, and never out of it.
 func (r *round) nextNode() model.NodeID {
+	if set := r.idle; set != nil {
+		if r.h.Now() < set.hintAt {
+			return ""
+		}
+		set.hintAt = r.h.Now().Add(time.Duration(len(set.ranges)) * hintPausePerRange)
+	}
 	t, leader := &r.router, r.soleLeader()
 	// Any replica can serve a backlog, and with watch sessions new messages too.
 	suitsFollower := r.backlog() || (r.trustsWatcher() && compat.Active(r.h.Catalog()) >= compat.V5)
@@ -197,8 +205,8 @@ func (r *round) nextNode() model.NodeID {
 	case t.inRack(r.h.Self()):
 		return ""
 	}
-	for _, s := range r.open {
-		if node := t.rackReplica(s.group, nil); node != "" {
+	for group := range r.groups {
+		if node := t.rackReplica(group, nil); node != "" {
 			return node
 		}
 	}
@@ -207,7 +215,29 @@ func (r *round) nextNode() model.NodeID {
 
 // replicatesAll reports whether a node has a replica of each of the round's partitions.
 func (r *round) replicatesAll(node model.NodeID) bool {
-	return !slices.ContainsFunc(r.open, func(s *scan) bool { return !r.h.Replicates(node, s.group) })
+	for group := range r.groups {
+		if !r.h.Replicates(node, group) {
+			return false
+		}
+	}
+	return true
+}
+
+// groups yields the granted partitions, some of them twice.
+func (r *round) groups(yield func(model.GroupID) bool) {
+	for _, s := range r.open {
+		if !yield(s.group) {
+			return
+		}
+	}
+	if r.idle == nil {
+		return
+	}
+	for i := range r.idle.ranges {
+		if !yield(r.idle.ranges[i].group) {
+			return
+		}
+	}
 }
 
 // soleLeader returns the other node that leads all of the member's partitions, or "". A member
@@ -216,9 +246,9 @@ func (r *round) soleLeader() (leader model.NodeID) {
 	if r.router.local {
 		return ""
 	}
-	for i, s := range r.open {
-		n, ok := r.h.Leader(s.group)
-		if !ok || n == r.h.Self() || i > 0 && n != leader {
+	for group := range r.groups {
+		n, ok := r.h.Leader(group)
+		if !ok || n == r.h.Self() || (leader != "" && n != leader) {
 			return ""
 		}
 		leader = n

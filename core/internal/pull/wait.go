@@ -23,6 +23,10 @@ const (
 // wait reads the partitions that get new messages first. Without any, the next round starts.
 func (r *round) wait() {
 	r.waited = true
+	if r.idle != nil && r.idle.hasUnopened() {
+		r.readIdle()
+		return
+	}
 	scans := make([]*scan, 0, len(r.open))
 	positions := make([]watch.Position, 0, len(r.open))
 	hasFailure := false
@@ -33,7 +37,7 @@ func (r *round) wait() {
 			positions = append(positions, watch.Position{Group: s.group, Offset: s.rest.From})
 		}
 	}
-	if len(scans) == 0 {
+	if len(scans) == 0 && r.idle == nil {
 		r.retry(emptyRoundPause)
 		return
 	}
@@ -45,10 +49,21 @@ func (r *round) wait() {
 		wait = min(wait, partialWait)
 	}
 	grantWatch := r.watchGrant(wait)
-	r.h.Watch(positions, wait, func(ready []int) {
+	endWait := func() {
+		r.ignoreIdle()
 		if grantWatch != nil {
 			r.h.Withdraw(grantWatch)
 		}
+	}
+	if r.idle != nil {
+		r.idle.onReady = func() {
+			r.h.EndWatch()
+			endWait()
+			r.readIdle()
+		}
+	}
+	r.h.Watch(positions, wait, func(ready []int) {
+		endWait()
 		if r.req.Peek && len(ready) > 0 {
 			r.reply(&call.PullResult{Member: r.granted.Member, Generation: r.granted.Generation}, nil)
 			return
@@ -58,6 +73,21 @@ func (r *round) wait() {
 		}
 		r.advance()
 	})
+}
+
+// readIdle reads the idle ranges that have got messages since the round began.
+func (r *round) readIdle() {
+	scans := r.idle.open()
+	r.open = append(r.open, scans...)
+	r.queue = append(r.queue, scans...)
+	r.advance()
+}
+
+// ignoreIdle ends the round's wait for idle ranges. Their watches stay.
+func (r *round) ignoreIdle() {
+	if r.idle != nil {
+		r.idle.onReady = nil
+	}
 }
 
 // watchGrant ends a wait early if the coordinator gets other messages for the member. Partitions report only new
@@ -72,10 +102,14 @@ func (r *round) watchGrant(wait time.Duration) Pending {
 	}
 	req := &call.WatchGrant{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
 		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - delay}
+	if r.granted.Idle != nil {
+		req.Idle = r.granted.Idle.ID
+	}
 	return r.h.Send(Call{Group: r.sub.Coordinator, Request: req, Wait: req.Wait, Delay: delay,
 		Done: func(_ model.NodeID, resp call.Response, err *model.Error) {
 			if err == nil && resp.(*call.GrantWatched).Outdated {
 				r.h.EndWatch()
+				r.ignoreIdle()
 				r.retry(emptyRoundPause)
 			}
 		}})

@@ -1,0 +1,160 @@
+package subscription
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/audit"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// The pulls of an ordered member visit only its active partitions:
+//
+//	inactive -> active   a delivery, a report, a handover or an applied command changes the partition
+//	active -> inactive   a grant of its owner finds it idle, and tells the gateway (see call.IdleGrant)
+//
+// An inactive partition is therefore idle, and its cursor is the one that the gateway knows.
+
+// activePartitions lists them by owner, in ascending order.
+type activePartitions struct {
+	byOwner    map[model.MemberID][]model.Partition // nil: all partitions are active
+	generation model.Generation
+}
+
+// isIdle reports whether a partition's grant depends on nothing but its cursor.
+func (mem *partitionMemory) isIdle(part *partition) bool {
+	hasMessagesOut := max(mem.leased, mem.position, mem.reportedEnd) > part.cursor
+	hasFailures := len(part.failed) > 0 || part.isolateTo > part.cursor || part.letters.move != nil
+	return !hasMessagesOut && !hasFailures && len(part.acked) == 0 && !mem.isMoving()
+}
+
+// activeByOwner includes the partitions without an owner.
+func (d *orderedDelivery) activeByOwner() map[model.MemberID][]model.Partition {
+	if d.active.byOwner == nil || d.active.generation != d.st.generation {
+		byOwner := make(map[model.MemberID][]model.Partition, len(d.st.members)+1)
+		for p := range d.st.partitions {
+			owner := d.st.partitions[p].owner
+			byOwner[owner] = append(byOwner[owner], model.Partition(p))
+		}
+		d.active = activePartitions{byOwner: byOwner, generation: d.st.generation}
+	}
+	return d.active.byOwner
+}
+
+func (d *orderedDelivery) activate(p model.Partition) {
+	byOwner, owner := d.activeByOwner(), d.st.partitions[p].owner
+	if i, isActive := slices.BinarySearch(byOwner[owner], p); !isActive {
+		byOwner[owner] = slices.Insert(byOwner[owner], i, p)
+	}
+}
+
+// deactivateIdle follows a grant.
+func (d *orderedDelivery) deactivateIdle(m model.MemberID) {
+	byOwner := d.activeByOwner()
+	if len(byOwner[m]) == 0 {
+		return
+	}
+	byOwner[m] = slices.DeleteFunc(byOwner[m], func(p model.Partition) bool {
+		mem, part := d.at(p), &d.st.partitions[p]
+		mem.grantedCursor = part.cursor
+		return mem.isIdle(part)
+	})
+}
+
+// activateChanged follows an applied command. Those that it leaves out change no idle partition, or else the generation.
+func (m *Machine) activateChanged(c command) {
+	activate := func(id model.SubscriptionID, p model.Partition) {
+		if d := m.orderedDelivery(id); d != nil && int(p) < len(d.st.partitions) {
+			d.activate(p)
+		}
+	}
+	switch c := c.(type) {
+	case *ackCommand:
+		for _, a := range c.acks {
+			for _, item := range a.items {
+				activate(a.id, item.partition)
+			}
+		}
+	case *skipCommand:
+		for _, to := range c.to {
+			activate(c.id, to.partition)
+		}
+	case *passCommand:
+		m.activateChanged(&c.skip)
+		for _, passed := range c.passes {
+			activate(c.skip.id, passed.partition)
+		}
+	case *lapseCommand:
+		for _, l := range c.lapses {
+			activate(c.id, l.partition)
+		}
+	case *nackCommand:
+		m.activateChanged(c.nack)
+	case *membersCommand:
+		for _, l := range c.lapses {
+			activate(c.id, l.partition)
+		}
+	case *skipMessageCommand:
+		activate(c.id, c.at.partition)
+	case *growCommand:
+		if d := m.orderedDelivery(c.id); d != nil {
+			d.active = activePartitions{}
+		}
+	}
+}
+
+// orderedDelivery returns a subscription's mode if that exists and is ordered, or else nil.
+func (m *Machine) orderedDelivery(id model.SubscriptionID) *orderedDelivery {
+	ls := m.lead.subscriptions[id]
+	if ls == nil {
+		return nil
+	}
+	d, _ := ls.delivery.(*orderedDelivery)
+	return d
+}
+
+// beginIdleGrant returns the idle part of a member's next grant, or nil if the grant cannot have one.
+func (d *orderedDelivery) beginIdleGrant(h host.Group, req *call.Grant, allowed *allowance, t *terms) *call.IdleGrant {
+	s := d.session(req.Member)
+	previous := s.grantID
+	s.grantID = 0
+	// Without room, the pull must wait at the coordinator. Probes have an order of their own.
+	if !req.Incremental.On || allowed.of(0) == 0 || t.probing {
+		return nil
+	}
+	isIdle := func(p model.Partition) bool { return d.at(p).isIdle(&d.st.partitions[p]) }
+	active := d.activeByOwner()[req.Member]
+	if len(active) == len(d.ownedBy(req.Member)) && !slices.ContainsFunc(active, isIdle) {
+		return nil
+	}
+	idle := &call.IdleGrant{ID: call.GrantID(h.Rand() | 1), First: s.next}
+	// Another generation may have taken partitions from the member.
+	if req.Incremental.Base == previous && s.grantGeneration == d.st.generation {
+		idle.Base = previous
+	}
+	s.grantID, s.grantGeneration = idle.ID, d.st.generation
+	return idle
+}
+
+// changedSince returns the partitions of a member that an incremental grant does not cover.
+func (d *orderedDelivery) changedSince(m model.MemberID, grant call.GrantID) []model.Partition {
+	if grant != 0 && grant == d.session(m).grantID {
+		return d.activeByOwner()[m]
+	}
+	return d.ownedBy(m)
+}
+
+func (d *orderedDelivery) auditActive(a *audit.Report) {
+	if d.active.byOwner == nil || d.active.generation != d.st.generation {
+		return
+	}
+	for p := range d.st.partitions {
+		part := &d.st.partitions[p]
+		if _, isActive := slices.BinarySearch(d.active.byOwner[part.owner], model.Partition(p)); isActive {
+			continue
+		}
+		isUnchanged := p < len(d.partitions) && d.partitions[p].isIdle(part) && d.partitions[p].grantedCursor == part.cursor
+		a.Require("an inactive partition has not changed since its grant", isUnchanged)
+	}
+}

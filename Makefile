@@ -244,8 +244,8 @@ bench-security: build ## compare the throughput of a secured and a plaintext clu
 bench-pubsub: build ## compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
 	cd tools/pubsubtest && $(GO) test -tags integration -run '^$$' -bench . -benchtime 1x . $(BENCH)
 
-bench-partitions: build ## measure the idle cost and the start of one node with 50,000 partitions (Linux)
-	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m
+bench-partitions: build build-v$(LATEST) ## measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
+	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m -baseline ../../bin/tapedeck-v$(LATEST)
 
 bench-sim: build ## measure the simulator's speed
 	bin/tapedeck-sim bench

@@ -71,6 +71,8 @@ type Figures struct {
 	WireBytes float64 `json:"wireBytesPerMessage,omitempty"`
 	// Offered is the intended rate of a fleet of clients, in messages per second.
 	Offered float64 `json:"offeredPerSecond,omitempty"`
+	// IdleCores is what the nodes used before the round, with the same clients but no messages.
+	IdleCores float64 `json:"idleCores,omitempty"`
 	// Gap is the longest time without an ack, in milliseconds: failover only.
 	Gap float64 `json:"gapMs,omitempty"`
 }
@@ -136,6 +138,7 @@ func MedianOf(rounds []Figures) Figures {
 		ClientAllocations: of(func(f *Figures) float64 { return f.ClientAllocations }),
 		NodeSteps:         of(func(f *Figures) float64 { return f.NodeSteps }),
 		WireBytes:         of(func(f *Figures) float64 { return f.WireBytes }),
+		IdleCores:         of(func(f *Figures) float64 { return f.IdleCores }),
 		Offered:           of(func(f *Figures) float64 { return f.Offered }),
 		Gap:               of(func(f *Figures) float64 { return f.Gap }),
 		Ack:               medianLatency(rounds, func(f *Figures) *Latency { return f.Ack }),

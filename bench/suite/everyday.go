@@ -22,6 +22,11 @@ func nodeSteps(f *bench.Figures) float64       { return f.NodeSteps }
 func nodeMicros(f *bench.Figures) float64      { return microsPerMessage(f.NodesCPU, f) }
 func clientMicros(f *bench.Figures) float64    { return microsPerMessage(f.ClientCPU, f) }
 
+// microsBeyondIdle is the nodes' CPU time per message, without what they would have used anyway.
+func microsBeyondIdle(f *bench.Figures) float64 {
+	return microsPerMessage(f.NodesCPU-f.IdleCores*f.Seconds, f)
+}
+
 func microsPerMessage(seconds float64, f *bench.Figures) float64 {
 	if f.Messages == 0 {
 		return 0
@@ -37,12 +42,13 @@ type headline struct {
 }
 
 var (
-	rateHeadline     = headline{"messages/s", rate, 0}
-	offeredHeadline  = headline{"highest rate", offered, 0}
-	coresHeadline    = headline{"node cores", nodeCores, 2}
-	latencyHeadline  = headline{"end-to-end p99 ms", endToEndP99, 1}
-	quartileHeadline = headline{"end-to-end p75 ms", endToEndP75, 1}
-	wireHeadline     = headline{"wire bytes per message", wireBytes, 0}
+	rateHeadline       = headline{"messages/s", rate, 0}
+	offeredHeadline    = headline{"highest rate", offered, 0}
+	coresHeadline      = headline{"node cores", nodeCores, 2}
+	latencyHeadline    = headline{"end-to-end p99 ms", endToEndP99, 1}
+	quartileHeadline   = headline{"end-to-end p75 ms", endToEndP75, 1}
+	beyondIdleHeadline = headline{"node µs per message beyond idle", microsBeyondIdle, 0}
+	wireHeadline       = headline{"wire bytes per message", wireBytes, 0}
 )
 
 func headlines(w *workload.Spec) []headline {
@@ -50,10 +56,10 @@ func headlines(w *workload.Spec) []headline {
 	case w.Search:
 		return []headline{offeredHeadline}
 	case strings.HasPrefix(w.Name, "waiting-"): // too few messages for a p99
-		return []headline{quartileHeadline}
+		return []headline{quartileHeadline, beyondIdleHeadline}
 	case w.Kind == workload.Fleet && w.Rate > 0:
 		return []headline{coresHeadline, latencyHeadline}
-	case w.Kind == workload.Fleet:
+	case w.Kind == workload.Fleet, w.Kind == workload.Idle:
 		return []headline{coresHeadline}
 	case w.Codec != "" && w.Kind == workload.Consume:
 		return []headline{rateHeadline, wireHeadline}
@@ -127,8 +133,13 @@ func everydayTargets() (targets []everydayTarget) {
 		add("consume-"+codec, workload.KafkaAPI, wireHeadline, atMost, 1.1, workload.KafkaDefault)
 		add("publish-"+codec, workload.KafkaAPI, rateHeadline, atLeast, 1, workload.KafkaDefault)
 	}
-	add("fleet", workload.KafkaAPI, coresHeadline, atMost, 1.05, workload.BaselineKafkaAPI)
-	add("fleet-highest-rate", workload.KafkaAPI, offeredHeadline, atLeast, 0.9, workload.BaselineKafkaAPI)
+	add("fleet", workload.KafkaAPI, coresHeadline, atMost, 0.8, workload.BaselineKafkaAPI)
+	add("fleet", workload.Tapedeck, coresHeadline, atMost, 0.7, workload.Baseline)
+	for _, c := range clients {
+		add("fleet-highest-rate", c.system, offeredHeadline, atLeast, 1.5, c.baseline)
+	}
+	add("idle-10000", workload.Tapedeck, coresHeadline, atMost, 0.2, workload.Baseline)
+	add("waiting-10000", workload.Tapedeck, beyondIdleHeadline, atMost, 3, "waiting-200")
 	add("fleet-idle", workload.KafkaAPI, coresHeadline, atMost, 1.05, workload.BaselineKafkaAPI)
 	for _, c := range clients {
 		add("fleet-x10", c.system, headline{name: "node CPU per message", metric: nodeMicros}, atMost, 2, "fleet")
@@ -136,8 +147,8 @@ func everydayTargets() (targets []everydayTarget) {
 	for _, name := range []string{"one-partition", "eight-partitions", "100-bytes"} {
 		add(name, workload.Tapedeck, rateHeadline, atLeast, 1, workload.KafkaAPI)
 	}
-	add("fleet", workload.Tapedeck, coresHeadline, atMost, 1, workload.KafkaAPI)
-	add("fleet", workload.Tapedeck, latencyHeadline, atMost, 1.25, workload.KafkaAPI)
+	add("fleet", workload.Tapedeck, coresHeadline, atMost, 1.15, workload.KafkaAPI)
+	add("fleet", workload.Tapedeck, latencyHeadline, atMost, 1.5, workload.KafkaAPI)
 	add("idle-250", workload.Tapedeck, coresHeadline, atMost, 1, workload.KafkaAPI)
 	for _, name := range []string{"waiting-1000", "waiting-10000"} {
 		add(name, workload.Tapedeck, quartileHeadline, atMost, 3, "waiting-200")

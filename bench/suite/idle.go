@@ -10,7 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
-const idlePartitions = 1000
+// settlingPerPartition lets the nodes balance their leaders and write their first checkpoint.
+const settlingPerPartition = 3 * time.Millisecond
 
 // idle says what partitions cost that nobody uses, on three nodes that did nothing else.
 func (b *tapedeck) idle(ctx context.Context, req *workload.Request) (*bench.Result, error) {
@@ -19,10 +20,14 @@ func (b *tapedeck) idle(ctx context.Context, req *workload.Request) (*bench.Resu
 		return nil, err
 	}
 	const topic = "bench-idle"
-	if _, err := bench.MakeTopic(ctx, b.client, topic, idlePartitions, nodeCount); err != nil {
+	partitions := req.Spec.Partitions
+	if _, err := bench.MakeTopic(ctx, b.client, topic, uint32(partitions), nodeCount); err != nil {
 		return nil, err
 	}
 	if err := b.awaitLeaders(ctx, topic); err != nil {
+		return nil, err
+	}
+	if err := workload.Sleep(ctx, time.Duration(partitions)*settlingPerPartition); err != nil {
 		return nil, err
 	}
 	r := &bench.Result{Name: "idle", Kind: "idle"}
@@ -41,7 +46,7 @@ func (b *tapedeck) idle(ctx context.Context, req *workload.Request) (*bench.Resu
 	r.Summarize()
 	r.Notes = []string{fmt.Sprintf(
 		"%d idle partitions use %.1f %% of a core in total and %.0f KiB of memory each, per node",
-		idlePartitions, 100*r.Median.NodesCPU/r.Median.Seconds/nodeCount, (after-before)/nodeCount/idlePartitions/1024)}
+		partitions, 100*r.Median.NodesCPU/r.Median.Seconds/nodeCount, (after-before)/nodeCount/float64(partitions)/1024)}
 	return r, nil
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,8 +15,17 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
+var baselineBinary = flag.String("baseline", "", "another broker binary for BenchmarkLargeNode to measure")
+
 // BenchmarkLargeNode measures one node with 50,000 empty partitions: its idle cost, and a start after a clean stop.
 func BenchmarkLargeNode(b *testing.B) {
+	b.Run("tapedeck", func(b *testing.B) { measureLargeNode(b, "../../bin/tapedeck") })
+	if *baselineBinary != "" {
+		b.Run("baseline", func(b *testing.B) { measureLargeNode(b, *baselineBinary) })
+	}
+}
+
+func measureLargeNode(b *testing.B, binary string) {
 	const topics, partitions, idleTime = 5, 10_000, 20 * time.Second
 	ctx := b.Context()
 	must := func(err error) {
@@ -24,7 +34,7 @@ func BenchmarkLargeNode(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	c, err := harness.New("../../bin/tapedeck", b.TempDir(), rand.Uint64()).NewCluster(1)
+	c, err := harness.New(binary, b.TempDir(), rand.Uint64()).NewCluster(1)
 	must(err)
 	b.Cleanup(c.Stop)
 	must(c.Start(ctx))

@@ -88,11 +88,24 @@ func (f *fleet) openConnections(ctx context.Context) error {
 }
 
 func (f *fleet) round(ctx context.Context, req *Request) (bench.Figures, error) {
+	if f.spec.IdleFirst {
+		return f.measureBesideIdle(ctx, req)
+	}
 	if !f.spec.Search {
 		return f.measure(ctx, req, f.spec.Rate)
 	}
 	unprofiled := &Request{Duration: req.Duration}
 	return searchRate(f.spec.Rate, func(rate float64) (bench.Figures, error) { return f.measure(ctx, unprofiled, rate) })
+}
+
+func (f *fleet) measureBesideIdle(ctx context.Context, req *Request) (bench.Figures, error) {
+	idle, err := f.measure(ctx, &Request{Duration: req.Duration}, 0)
+	if err != nil {
+		return idle, err
+	}
+	figures, err := f.measure(ctx, req, f.spec.Rate)
+	figures.IdleCores = idle.NodesCPU / idle.Seconds
+	return figures, err
 }
 
 // measure offers a rate for the request's duration. It reads the counters while no message is in flight, so that

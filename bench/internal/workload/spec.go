@@ -71,7 +71,8 @@ type Spec struct {
 	Topics    int           `json:"topics,omitempty"`
 	Producers int           `json:"producers,omitempty"` // of all topics, each with a client of its own
 	Linger    time.Duration `json:"linger,omitempty"`
-	Search    bool          `json:"search,omitempty"` // for the highest rate that meets EndToEndLimitMs, from Rate on
+	Search    bool          `json:"search,omitempty"`    // for the highest rate that meets EndToEndLimitMs, from Rate on
+	IdleFirst bool          `json:"idleFirst,omitempty"` // an idle period of the same length precedes each round
 
 	Backlog       int  `json:"messages,omitempty"` // published before consuming
 	Subscriptions int  `json:"subscriptions,omitempty"`
@@ -139,9 +140,10 @@ var (
 	defaultsAndBaseline = []string{Tapedeck, BatchAPI, Baseline, KafkaDefault, NATSDefault}
 	perMessage          = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSDefault}
 
-	franzGo     = []string{KafkaAPI, BaselineKafkaAPI, KafkaDefault}
-	goClient    = []string{Tapedeck, KafkaAPI, Baseline, KafkaDefault}
-	bothClients = []string{Tapedeck, KafkaAPI, Baseline, BaselineKafkaAPI, KafkaDefault}
+	franzGo      = []string{KafkaAPI, BaselineKafkaAPI, KafkaDefault}
+	goClient     = []string{Tapedeck, KafkaAPI, Baseline, KafkaDefault}
+	bothReleases = []string{Tapedeck, KafkaAPI, Baseline, BaselineKafkaAPI}
+	bothClients  = []string{Tapedeck, KafkaAPI, Baseline, BaselineKafkaAPI, KafkaDefault}
 )
 
 // fleets returns the workloads of many services that batch little.
@@ -149,6 +151,8 @@ func fleets() []Spec {
 	fleets := []Spec{
 		// Small batches reach their segments up to ten seconds later, and a shorter round would miss that work.
 		{Name: "fleet", Topics: 20, Rate: 500, Everyday: bothClients, Scale: 4},
+		{Name: "fleet-1000", Topics: 20, Rate: 1000, Everyday: bothReleases, BackToBack: true},
+		{Name: "fleet-2000", Topics: 20, Rate: 2000, Everyday: bothReleases, BackToBack: true},
 		{Name: "fleet-idle", Topics: 20, Everyday: bothClients, BackToBack: true},
 		{Name: "fleet-x10", Topics: 200, Rate: 500, Everyday: []string{Tapedeck, KafkaAPI}, BackToBack: true, Scale: 2},
 		{Name: "fleet-highest-rate", Topics: 20, Rate: 2000, Search: true, Everyday: bothClients, Scale: 0.5,
@@ -170,7 +174,7 @@ func wideTopics() []Spec {
 		Everyday: []string{Tapedeck, KafkaAPI, Baseline}}}
 	for _, partitions := range []int{200, 1000, 10_000} {
 		wide = append(wide, Spec{Name: fmt.Sprint("waiting-", partitions), Partitions: partitions, Rate: 20,
-			Everyday: []string{Tapedeck}})
+			IdleFirst: true, Everyday: []string{Tapedeck}})
 	}
 	for i := range wide {
 		s := &wide[i]
@@ -250,7 +254,8 @@ func All() []Spec {
 		{Name: "connect-consume", Kind: Consume, Partitions: 8, Backlog: 50_000, Buffer: 1000, Connect: true,
 			Systems: []string{Tapedeck}},
 		{Name: "gigabyte-behind", Kind: Behind, Partitions: 8, Backlog: 1_000_000, Systems: releases, Scale: 2. / 3},
-		{Name: "idle", Kind: Idle, Systems: releases},
+		{Name: "idle", Kind: Idle, Partitions: 1000, Systems: releases},
+		{Name: "idle-10000", Kind: Idle, Partitions: 10_000, Everyday: releases},
 		{Name: "failover", Kind: Failover, Window: 100_000, Rate: 2000, Systems: releases},
 	})
 	all = append(all, withTLS(all)...)

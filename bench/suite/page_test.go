@@ -79,7 +79,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
 		"| eight-partitions | 1.0 × Kafka default | 0.50 (0.45–0.55) | **missed** |",
-		"| fleet | Kafka API | node cores | at most 1.05 × baseline's Kafka API | 0.25 | met |",
+		"| fleet | Kafka API | node cores | at most 0.8 × baseline's Kafka API | 0.25 | met |",
 		"| fleet-x10 | Kafka API | node CPU per message | at most 2 × fleet | 3.00 | **missed** |",
 		"| 25.0% (10–30) | **missed** |",
 		"| no worse than baseline | 1 of 2 figures regressed, and 1 more were worse within the noise | **missed** |",

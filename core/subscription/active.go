@@ -62,7 +62,7 @@ func (d *orderedDelivery) deactivateIdle(m model.MemberID) {
 	})
 }
 
-// activateChanged follows an applied command. Those that it leaves out change no idle partition, or else the generation.
+// activateChanged follows an applied command. The others change no idle partition, or else the generation.
 func (m *Machine) activateChanged(c command) {
 	activate := func(id model.SubscriptionID, p model.Partition) {
 		if d := m.orderedDelivery(id); d != nil && int(p) < len(d.st.partitions) {

@@ -102,7 +102,7 @@ func (d *orderedDelivery) room(m model.MemberID, t *terms) uint64 {
 	if t.total == 0 {
 		return room
 	}
-	for _, active := range d.activeByOwner() { // order: a sum
+	for _, active := range d.activeByOwner() { // order: it only adds
 		for _, p := range active {
 			all += d.at(p).out(&d.st.partitions[p])
 		}

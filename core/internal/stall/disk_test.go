@@ -26,7 +26,11 @@ func TestOnlyASlowSyncUnderHeavyLoadExtendsThePatience(t *testing.T) {
 	for _, c := range []struct {
 		bytes      int
 		slow, want time.Duration
-	}{{busyBytes, 0, 2 * time.Second}, {70_000, time.Second, 2 * time.Second}, {busyBytes, time.Second, 10 * time.Second}} {
+	}{
+		{busyBytes, 0, 2 * time.Second},
+		{70_000, time.Second, 2 * time.Second},
+		{busyBytes, time.Second, 10 * time.Second},
+	} {
 		d, now := Disk{BusyBytes: busyBytes}, model.Mono(1)
 		d.Progress(now, c.bytes)
 		now = stall(&d, now, c.slow)

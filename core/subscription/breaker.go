@@ -63,6 +63,7 @@ func (v *breakerCommand) apply(s *state) outcome {
 			break
 		}
 		sub.breaker.Close()
+		sub.resumedAt = s.clock.Aged
 		// What is still leased was delivered during the outage or before it.
 		sub.exemptDelivery = sub.deliveries
 		for _, end := range v.leased {

@@ -344,3 +344,15 @@ func TestNothingNeedsVersion6BeforeIt(t *testing.T) {
 		t.Fatalf("the obstacle is %+v", got)
 	}
 }
+
+func TestFailuresOfAnOutageDoNotCountAfterAFailover(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(5))
+	b.trip()
+	d, offset := b.probe()
+	b.ackEach("a", d.Generation, offset)
+	b.pass(time.Second)
+	b.failover()
+	if failed := b.described().Cursors[0].Health.Failed; !failed.Present || failed.For != 0 {
+		t.Fatalf("the new leader describes %+v", failed)
+	}
+}

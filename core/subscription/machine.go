@@ -167,6 +167,9 @@ func (m *Machine) LeaderStart(given group.Host) {
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
 		ls.gate.Sync(&st.breaker, h.Now())
+		if st.resumedAt != 0 {
+			ls.health.Resumed(h.Now().Add(time.Duration(st.resumedAt - m.age(h))))
+		}
 	}
 	for _, id := range m.state.ids() {
 		m.settle(h, id)

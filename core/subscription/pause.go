@@ -56,6 +56,9 @@ func (v *pauseCommand) apply(s *state) outcome {
 		if v.until == 0 || v.until == sub.pause.until {
 			sub.pause = pause{}
 		}
+		if out.wasPaused && !sub.pause.on {
+			sub.resumedAt = s.clock.Aged
+		}
 		return out
 	}
 	next := pause{on: true, since: s.clock.Aged, by: v.by}

@@ -64,6 +64,10 @@ type subscription struct {
 	// exemptDelivery is the last delivery before the breaker closed. Failures up to it use no attempt.
 	exemptDelivery uint64
 	exactlyOnce    exactlyOnce
+
+	// resumedAt is when a pause or an open breaker last ended, by the age clock. It is a note for the next leader's
+	// diagnosis, and no snapshot has it.
+	resumedAt model.Wall
 }
 
 // member is a consumer whose session has not ended.

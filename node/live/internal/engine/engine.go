@@ -73,7 +73,7 @@ type Stats struct {
 func (e *Engine) Stats() Stats {
 	l := e.loop
 	return Stats{l.requests.Load(), l.packetBytes.Load(), l.pending.Load(), l.steps.Load(), l.dropped.Load(),
-		l.repeater.repeats.Load()}
+		l.repeater.missed.Load()}
 }
 
 // KnownClusterID returns the last result of ClusterID, without waiting for the shard.

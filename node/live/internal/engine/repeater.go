@@ -11,8 +11,8 @@ import (
 // repeater sends the node's heartbeats while the event loop is too late for them. Its timer never fires on a node
 // that keeps up.
 type repeater struct {
-	send    func(core.Send)
-	repeats atomic.Int64
+	send   func(core.Send)
+	missed atomic.Int64 // intervals in which the loop sent no heartbeats, including those in which nothing ran
 
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -24,6 +24,9 @@ type repeater struct {
 func (r *repeater) set(e core.RepeatHeartbeats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if previous := r.current.Interval; previous > 0 {
+		r.missed.Add(int64(max(0, time.Since(r.since)-previous/2) / previous))
+	}
 	r.current, r.since = e, time.Now()
 	first := e.Interval * 3 / 2 // leaves the loop time for its own next ones
 	if r.timer == nil {
@@ -44,7 +47,6 @@ func (r *repeater) repeat() {
 	if !isDue {
 		return
 	}
-	r.repeats.Add(1)
 	for _, packet := range e.Build(elapsed) {
 		r.send(packet)
 	}

@@ -33,5 +33,8 @@ func TestHeartbeatsAreRepeatedForALimitedTime(t *testing.T) {
 		if want := []string{"150ms", "250ms", "350ms"}; !slices.Equal(got, want) {
 			t.Errorf("heartbeats were repeated after %v; want %v", got, want)
 		}
+		if missed := r.missed.Load(); missed != int64(time.Minute/interval) {
+			t.Errorf("a minute without the loop counts as %d missed intervals", missed)
+		}
 	})
 }

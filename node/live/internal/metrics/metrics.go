@@ -151,7 +151,7 @@ func (m *Metrics) collectQueues(to monitor.Sink) {
 	to.Counter("tapedeck_shard_packets_dropped_total",
 		"Peer packets dropped because the core's queue was full.")(float64(s.DroppedPackets))
 	to.Counter("tapedeck_shard_late_heartbeats_total",
-		"Heartbeat intervals in which the core was too busy to send them itself.")(float64(s.LateHeartbeats))
+		"Heartbeat intervals in which the core sent none, because it was busy or did not run.")(float64(s.LateHeartbeats))
 	to.Counter("tapedeck_peer_packets_dropped_total",
 		"Outgoing packets dropped because a send queue was full.")(float64(network.Dropped()))
 	queued := to.Gauge("tapedeck_peer_queue_bytes", "Bytes queued for sending to a peer.", "peer")

@@ -139,7 +139,8 @@ func (s *scheduler) runWorkload(ctx context.Context, w *workload.Spec, reserve t
 	systems := slices.DeleteFunc(slices.Clone(w.Systems), func(system string) bool {
 		return w.Kind == workload.EndToEnd && s.run.overloaded(system)
 	})
-	for round := 1; round <= s.rounds && len(systems) > 0; round++ {
+	rounds := s.roundsOf(w)
+	for round := 1; round <= rounds && len(systems) > 0; round++ {
 		start := time.Now()
 		var healthy []string
 		for _, system := range systems {
@@ -155,7 +156,7 @@ func (s *scheduler) runWorkload(ctx context.Context, w *workload.Spec, reserve t
 		if w.SingleRequest() {
 			break
 		}
-		if round < s.rounds && s.budget > 0 && time.Since(s.run.Began)+time.Since(start)+reserve > s.budget {
+		if round < rounds && s.budget > 0 && time.Since(s.run.Began)+time.Since(start)+reserve > s.budget {
 			s.logf("%s: stopping after round %d to stay within --budget", w.Name, round)
 			break
 		}
@@ -166,6 +167,16 @@ func (s *scheduler) runWorkload(ctx context.Context, w *workload.Spec, reserve t
 			s.check("cleanup of "+w.Name, system, err)
 		}
 	}
+}
+
+// percentileRounds is the least number of rounds behind a fleet's latencies on the manual's page.
+const percentileRounds = 5
+
+func (s *scheduler) roundsOf(w *workload.Spec) int {
+	if hasLatency := w.Kind == workload.Fleet && w.Rate > 0 && !w.Profile; hasLatency && s.write != "" {
+		return max(s.rounds, percentileRounds)
+	}
+	return s.rounds
 }
 
 func (s *scheduler) request(w *workload.Spec, system string) *workload.Request {
@@ -179,7 +190,7 @@ func (s *scheduler) request(w *workload.Spec, system string) *workload.Request {
 	case workload.Fleet:
 		// A search has many steps already.
 		if w.BackToBack && !w.Search {
-			req.Rounds = s.rounds
+			req.Rounds = s.roundsOf(w)
 		}
 	}
 	if w.Profile || s.profile {

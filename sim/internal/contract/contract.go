@@ -290,7 +290,11 @@ func (c *cluster) disrupt() {
 // anyNode returns a running node.
 func (c *cluster) anyNode() *world.Node {
 	unusable := func(n *world.Node) bool { return !n.Up || n == c.avoid }
-	return random.Pick(c.rand, slices.DeleteFunc(slices.Clone(c.Nodes), unusable)...)
+	usable := func() []*world.Node { return slices.DeleteFunc(slices.Clone(c.Nodes), unusable) }
+	if len(usable()) == 0 { // a fault has just crashed the only survivor
+		c.eventually("a running node", func() bool { return len(usable()) > 0 })
+	}
+	return random.Pick(c.rand, usable()...)
 }
 
 func (c *cluster) coin() bool { return c.rand.IntN(2) == 0 }

@@ -266,6 +266,8 @@ func (c *lookupClient) compare(results []lookupResult, fetched *call.FetchResult
 	}
 }
 
+const timePerStoredMessage = 50 * time.Millisecond
+
 // checkLookups requires that lookups succeed and are right in the first topic of a cluster at rest.
 func (r *Runner) checkLookups(partitions int) string {
 	o := &r.World.Opts
@@ -285,6 +287,10 @@ func (r *Runner) checkLookups(partitions int) string {
 			c.lookUp(func() { c.later(10*time.Millisecond, next) })
 		}
 		c.check(next) // for the timestamps to look up
+		// The log may be long and on a slow disk. Without an index, "a lookup reads the partition from its start"
+		// (docs/reference/cluster-versions.md), and so does the check.
+		r.World.Run(o.Liveness, func() bool { return finished || c.end > 0 })
+		r.World.Run(time.Duration(c.end)*timePerStoredMessage, func() bool { return finished })
 		if stuck := r.Until(&finished, "looking up timestamps"); stuck != "" {
 			return stuck
 		}

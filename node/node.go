@@ -30,7 +30,7 @@ const (
 	LaneSegment    LaneKind = 1 // FIFO per group
 	LaneRead       LaneKind = 2 // unordered, concurrent
 	LaneCheckpoint LaneKind = 3 // FIFO
-	// LaneSync is for syncs of groups' segments: of all at once, as a disk serves
+	// LaneSync is for syncs of groups' segments: of many at once, as a disk serves
 	// them best, and beside what LaneSegment appends.
 	LaneSync LaneKind = 4
 	// LaneCompute is for CPU-bound work: unordered, core.Config.Workers at a time.

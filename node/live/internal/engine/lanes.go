@@ -15,6 +15,9 @@ const (
 	segmentWorkers = 4
 	readWorkers    = 4
 	syncWorkers    = 16 // of what the journal waits for
+	// segmentSyncWorkers is large, because concurrent syncs share the disk's flushes. A goroutine for each of a
+	// checkpoint's thousands would keep those that read heartbeats from running on a node that is short of CPU time.
+	segmentSyncWorkers = 128
 )
 
 // Together does works beside each other. Files that are synced so share the disk's flushes.

@@ -78,7 +78,7 @@ type loop struct {
 	inbox   *inbox
 	journal *journalLane
 	segment *keyed
-	syncs   sync.WaitGroup
+	syncs   *pool
 	objects sync.WaitGroup // requests to the object store; closeLanes does not wait for them
 	read    *pool
 	check   *pool
@@ -121,6 +121,7 @@ func newLoop(h Host, send func(outgoing, bool), fail func(error)) *loop {
 	l.repeater.send = func(e core.Send) { l.SendHeartbeat(e.To, e.Data) }
 	l.journal = &journalLane{wake: make(chan struct{}, 1)}
 	l.segment = newKeyed(segmentWorkers, l.post)
+	l.syncs = newPool(segmentSyncWorkers, l.post)
 	l.read = newPool(readWorkers, l.post)
 	l.compute = newPool(ComputeWorkers, l.post)
 	l.check = newPool(1, l.post)
@@ -298,7 +299,7 @@ func (l *loop) closeLanes() {
 	l.inbox.close()
 	<-l.ended
 	l.segment.close()
-	l.syncs.Wait()
+	l.syncs.close()
 	l.read.close()
 	l.compute.close()
 	l.check.close()
@@ -374,11 +375,7 @@ func (l *loop) Run(on node.Lane, work node.Work) {
 	case node.LaneObject:
 		l.objects.Go(func() { l.post(work()) })
 	case node.LaneSync:
-		l.syncs.Go(func() {
-			if then := work(); then != nil {
-				l.post(then)
-			}
-		})
+		l.syncs.put(work)
 	default:
 		l.check.put(work)
 	}

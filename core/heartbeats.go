@@ -26,11 +26,12 @@ func (RepeatHeartbeats) effect() {}
 // heartbeats is this node's side of the exchange with all peers.
 type heartbeats struct {
 	*env
-	s       *Shard
-	claims  liveness.Claims
-	checkAt model.Mono // when a peer's state may change
-	sentAt  model.Mono // 0: never
-	stalls  liveness.Stalls
+	s         *Shard
+	claims    liveness.Claims
+	checkAt   model.Mono // when a peer's state may change
+	checkedAt model.Mono
+	sentAt    model.Mono // 0: never
+	stalls    liveness.Stalls
 }
 
 var _ liveness.View = (*heartbeats)(nil)
@@ -81,10 +82,11 @@ func (h *heartbeats) confirm(p *peer) {
 	h.update(p, func(l *liveness.Peer) { l.Confirm(h.now.Mono, h.timing()) })
 }
 
-// check applies the timeouts. due is when the timer should have fired.
-func (h *heartbeats) check(due model.Mono) {
+// check applies the timeouts. A node that is on time does so at least once per interval.
+func (h *heartbeats) check() {
 	now, t := h.s.heard, h.timing()
-	absent := now.Sub(due) - t.Interval
+	absent := now.Sub(h.checkedAt) - 2*t.Interval
+	h.checkedAt = now
 	h.checkAt = model.Never
 	for _, p := range h.s.peers.all {
 		if absent > 0 {

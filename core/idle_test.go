@@ -118,3 +118,21 @@ func testPausesWithoutElections(t *testing.T, version compat.Version) {
 		t.Errorf("three seconds after its isolation, n2 knows the leaders %v", known)
 	}
 }
+
+// After a long turn, the peers' heartbeats can still lie unread in the sockets.
+func TestALongTurnIsNotHeldAgainstThePeers(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 3, 3)
+	r.run(15 * time.Second)
+	n := r.nodes["n1"]
+	const turn = 600 * time.Millisecond
+	r.now = r.now.Add(turn)
+	n.step(Tick{Behind: turn - n.s.cfg.Timing.Heartbeat})
+	n.step(Tick{})
+	for _, p := range n.s.peers.all {
+		if !p.isLive() {
+			t.Errorf("%s counts as %v", p.node.ID, p.liveness.State())
+		}
+	}
+}

@@ -338,8 +338,8 @@ func (s *Shard) catalogMoved() bool {
 // tick carries out everything whose moment has come.
 func (s *Shard) tick() {
 	now := s.now.Mono
-	if due := min(s.beatAt, s.heartbeats.checkAt); s.heard >= due {
-		s.heartbeats.check(due)
+	if s.heard >= min(s.beatAt, s.heartbeats.checkAt) {
+		s.heartbeats.check()
 	}
 	if s.heard >= s.beatAt {
 		s.beat()

@@ -25,10 +25,9 @@ func TestHeartbeatsAreRepeatedForALimitedTime(t *testing.T) {
 		r.set(effect)
 		r.stop()
 		<-time.After(time.Minute)
-		close(sent)
 		var got []string
-		for packet := range sent {
-			got = append(got, packet)
+		for len(sent) > 0 {
+			got = append(got, <-sent)
 		}
 		if want := []string{"150ms", "250ms", "350ms"}; !slices.Equal(got, want) {
 			t.Errorf("heartbeats were repeated after %v; want %v", got, want)

@@ -113,6 +113,7 @@ type JoinGroup struct {
 	SessionTimeout, RebalanceTimeout time.Duration
 	ProtocolType                     string
 	Protocols                        []NamedBytes // in order of preference
+	Revision                         uint64       // set by the gateway; see GroupJoined.Confirm
 	GroupCharge
 }
 
@@ -136,6 +137,7 @@ type GroupJoined struct {
 	Protocol, Leader string
 	Members          []GroupMember // only for the leader
 	SkipAssignment   bool          // the leader is a restarted static member, and the assignments stay
+	Confirm          uint64        // like ConsumerAssignment.Confirm, in a group of the consumer type
 }
 
 // Code implements wire.Coder.
@@ -215,10 +217,16 @@ func groupDescriptionFields() tagged.Fields[any] {
 	const name = "diagnosing a consumer group"
 	health := from(func(d *GroupDescription) *GroupHealth { return &d.Health })
 	progress := from(func(d *GroupDescription) *[]OffsetProgress { return &d.Progress })
+	groupType := from(func(d *GroupDescription) *GroupType { return &d.Type })
+	assignmentEpoch := from(func(d *GroupDescription) *int32 { return &d.AssignmentEpoch })
+	consumers := from(func(d *GroupDescription) *[]ConsumerDetails { return &d.Consumers })
 	return tagged.Of(
 		committedEpochs(1, func(d *GroupDescription) []GroupOffset { return d.Offsets }),
 		tagged.Value(2, name, compat.V6, health, codeGroupHealth),
-		tagged.List(3, name, compat.V6, progress, codeOffsetProgress))
+		tagged.List(3, name, compat.V6, progress, codeOffsetProgress),
+		tagged.Value(4, consumerProtocol, compat.V6, groupType, wire.Uint[GroupType]),
+		tagged.Value(5, consumerProtocol, compat.V6, assignmentEpoch, wire.Int[int32]),
+		tagged.List(6, consumerProtocol, compat.V6, consumers, codeConsumerDetails))
 }
 
 // CodeGroupOffset codes a GroupOffset without its Epoch.

@@ -16,22 +16,31 @@ const (
 	GroupPreparing                    // it waits for its members to join again
 	GroupCompleting                   // it waits for its leader's assignments
 	GroupStable
+
+	// These take the place of GroupPreparing and GroupCompleting in a group of the consumer type.
+	GroupAssigning   // it waits for the coordinator's target assignment
+	GroupReconciling // its members are moving to that
 )
+
+// IsRebalancing reports whether partitions are about to change their owners.
+func (s GroupState) IsRebalancing() bool { return s != GroupEmpty && s != GroupStable }
 
 // String returns Kafka's name of the state.
 func (s GroupState) String() string {
-	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[min(s, GroupStable)]
+	names := [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Assigning", "Reconciling"}
+	return names[min(s, GroupReconciling)]
 }
 
 // GroupSummary is a consumer group without its members and offsets.
 type GroupSummary struct {
 	Name                   string
 	State                  GroupState
-	Generation             int32
+	Generation             int32 // the group's epoch, if it has the consumer type
 	ProtocolType, Protocol string
+	Type                   GroupType
 }
 
-// CodeGroupSummary codes a GroupSummary.
+// CodeGroupSummary codes a GroupSummary without its Type.
 func CodeGroupSummary(c *wire.Codec, g *GroupSummary) {
 	wire.String(c, &g.Name)
 	wire.Uint(c, &g.State)
@@ -88,6 +97,10 @@ type GroupDescription struct {
 	// These need cluster version 6, and a request for members and offsets. The gateway moves Progress into Partitions.
 	Health   GroupHealth
 	Progress []OffsetProgress
+
+	// These are set for a group of the consumer type. Its Members have their partitions in the classic encoding.
+	AssignmentEpoch int32
+	Consumers       []ConsumerDetails // one for each of Members
 }
 
 // Code implements wire.Coder. The gateway adds Partitions.

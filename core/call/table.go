@@ -136,8 +136,14 @@ func forwardedCalls() []row {
 	groupWait := constant(MaxGroupWait)
 	return []row{
 		{call: is[JoinGroup](), kind: 225, since: v3, feature: consumerGroups,
-			response: is[GroupJoined](), result: is[GroupJoined](), fields: groupPrincipal(),
-			effect: updatesSession, repeatable: always, wait: groupWait, access: custom, audit: never},
+			response: is[GroupJoined](), result: is[GroupJoined](), fields: joinFields(),
+			effect: updatesSession, wait: groupWait, access: custom, audit: never,
+			repeatable: from(func(c *JoinGroup) bool { return c.Revision == 0 })},
+		// A client that gets no error assumes that it has seen every change, so a change is not repeated.
+		{call: is[ConsumerHeartbeat](), kind: 203, since: compat.V6, feature: consumerProtocol,
+			response: is[ConsumerAssignment](), result: is[ConsumerAssignment](),
+			effect: updatesSession, wait: noWait, access: custom, audit: from((*ConsumerHeartbeat).Leaves),
+			repeatable: from(func(c *ConsumerHeartbeat) bool { return c.Revision == 0 })},
 		{call: is[SyncGroup](), kind: 227, since: v3, feature: consumerGroups,
 			response: is[GroupSynced](), result: is[GroupSynced](), fields: groupPrincipal(),
 			effect: updatesSession, repeatable: always, wait: groupWait, access: custom, audit: never},
@@ -478,10 +484,11 @@ func responses() []row {
 		{call: is[RecoveryPlan](), kind: 175, since: compat.V6},
 		{call: is[Transferred](), kind: 181, since: v3},
 		{call: is[OpenOffsets](), kind: 183, since: v3},
-		{call: is[GroupJoined](), kind: 226, since: v3},
+		{call: is[GroupJoined](), kind: 226, since: v3, fields: joinedFields()},
+		{call: is[ConsumerAssignment](), kind: 204, since: compat.V6},
 		{call: is[GroupSynced](), kind: 228, since: v3},
 		{call: is[GroupDescription](), kind: 234, since: v3, fields: groupDescriptionFields()},
-		{call: is[GroupList](), kind: 236, since: v3},
+		{call: is[GroupList](), kind: 236, since: v3, fields: groupListFields()},
 		{call: is[CompactionStatus](), kind: 241, since: v3},
 		{call: is[FoundTimeSpan](), kind: 251, since: compat.V4},
 	}

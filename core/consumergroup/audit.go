@@ -21,10 +21,10 @@ func (g *consumerGroup) audit(a *audit.Report, leading bool) {
 		}
 	}
 	a.AtMost("measured offsets of a consumer group", len(g.progress.partitions), len(g.offsets))
-	if g.State >= call.GroupCompleting {
+	if g.Type == call.GroupClassic && g.State >= call.GroupCompleting {
 		a.Require("all members support the generation's protocol", g.supports(nil, g.Protocol))
 	}
-	if leading && g.State != call.GroupStable {
+	if leading && (g.inRebalance() || g.State == call.GroupEmpty) {
 		a.Require("a rebalance or an empty group has a deadline", g.timers.round == g.round && g.timers.deadline != 0)
 		a.Deadline("a consumer group", g.timers.deadline, 0)
 	}

@@ -25,6 +25,7 @@ const (
 	kindTimeout kind = 38 // a phase of a rebalance has ended
 	kindExpire  kind = 39 // an empty group has been idle
 	kindPrune   kind = 40 // topics were deleted; without any, the entry only records the time
+	kindAssign  kind = 41 // a group of the consumer type gets a target assignment
 )
 
 // OwnsEntry reports whether a coordinator's raft entry belongs to the consumer groups.
@@ -34,7 +35,7 @@ func OwnsEntry(data []byte) bool {
 		return false
 	}
 	k := kind(data[1])
-	return kindRequest <= k && k <= kindPrune
+	return kindRequest <= k && k <= kindAssign
 }
 
 // limits are the leader's settings for one command, because apply reads no configuration.
@@ -59,10 +60,16 @@ type command struct {
 	round  uint64
 	active model.Wall
 	topics []model.TopicID // sorted
+
+	plan        *plan
+	namedTopics []namedTopic // for a heartbeat that converts a classic group: the topics that its members read
 }
 
 // commandFields lists the fields that were added to released kinds of commands. A request has its own.
-var commandFields = tagged.Of[*command]()
+var commandFields = tagged.Of(
+	tagged.Value(1, "a target assignment", compat.V6, func(c *command) **plan { return &c.plan }, codePlan),
+	tagged.List(2, "converting a group", compat.V6, func(c *command) *[]namedTopic { return &c.namedTopics },
+		codeNamedTopics))
 
 // Code implements wire.Coder.
 func (v *command) Code(c *wire.Codec) {
@@ -127,7 +134,9 @@ func target(req call.Request) (string, *call.GroupMemberRef) {
 type outcome struct {
 	group   *consumerGroup // nil if the command was about none
 	resumed bool           // see consumerGroup.join
-	err     *model.Error
+	// reassigned says that a heartbeat has changed its member's assigned partitions.
+	reassigned bool
+	err        *model.Error
 }
 
 func notFound(name string) *model.Error {
@@ -174,6 +183,9 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	if req, ok := c.request.(interface{ Charge() *call.GroupCharge }); ok {
 		principal = req.Charge().Principal
 	}
+	if c.plan != nil {
+		principal, l.bytes = g.owner, c.plan.limitBytes
+	}
 	l.room = s.roomFor(g, exists, principal, l.bytes)
 	countedBytes := 0 // the group's part of s.bytes
 	if exists {
@@ -182,6 +194,8 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	switch req := c.request.(type) {
 	case *call.JoinGroup:
 		out.resumed, out.err = g.join(req, l)
+	case *call.ConsumerHeartbeat:
+		out.reassigned, out.err = g.heartbeat(req, c.namedTopics, l)
 	case *call.SyncGroup:
 		out.err = g.assign(req, l)
 	case *call.LeaveGroup:
@@ -199,12 +213,7 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 		g.ProtocolType = cmp.Or(g.ProtocolType, req.ProtocolType)
 		g.store(req.Offsets, false) // an offset that the group already has is no older than the backup's
 	default:
-		// A timer's command can be late or repeated: the member may have left, or the phase may have ended.
-		if m := g.member(c.member); c.kind == kindEvict && m != nil {
-			g.evict(m)
-		} else if c.kind == kindTimeout && g.round == c.round && g.inRebalance() {
-			g.timeOut()
-		}
+		out.err = s.applyTimer(g, c, l)
 	}
 	if out.err != nil {
 		return out
@@ -227,6 +236,23 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	return out
 }
 
+// applyTimer applies a timer's command, which can be late or repeated: the member may have left, or the phase may
+// have ended.
+func (s *state) applyTimer(g *consumerGroup, c *command, l limits) *model.Error {
+	m := g.member(c.member)
+	switch {
+	case c.kind == kindEvict && m != nil && (m.isClassic() || m.consumer.admitted == c.round):
+		g.evict(m)
+	case c.kind == kindTimeout && g.round == c.round && g.inRebalance():
+		g.timeOut()
+	case c.kind == kindAssign && c.plan != nil:
+		s.mapVersion = max(s.mapVersion, c.plan.mapVersion)
+		return g.applyPlan(c.plan, l)
+	}
+	return nil
+}
+
+// inRebalance reports whether a classic group is between two generations.
 func (g *consumerGroup) inRebalance() bool {
 	return g.State == call.GroupPreparing || g.State == call.GroupCompleting
 }

@@ -1,6 +1,7 @@
 package consumergroup
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -28,6 +29,7 @@ type progress struct {
 	round          uint64 // of the group, when it was last observed
 	rebalanceStart model.Mono
 	rebalancing    bool
+	awaited        string                             // the member that a group of the consumer type has waited for since rebalanceStart
 	partitions     map[partitionID]*partitionProgress // a missing one has seen no consumer
 }
 
@@ -117,17 +119,22 @@ func (g *consumerGroup) observe(h group.Host) {
 		return
 	}
 	p.round = g.round
-	if g.inRebalance() && !p.rebalancing {
+	awaited := ""
+	if g.Type == call.GroupConsumer {
+		// The other members go on, so a deploy may keep such a group reconciling as long as it waits for none for long.
+		awaited = g.awaited()
+	}
+	if !p.rebalancing || awaited != p.awaited {
 		p.rebalanceStart = now
 	}
-	p.rebalancing = g.inRebalance()
+	p.rebalancing, p.awaited = g.State.IsRebalancing(), awaited
 	for _, record := range p.partitions { // order: the records are independent
 		if record.assigned {
 			record.assigned = false
 			record.attendedAt = now
 		}
 	}
-	if g.State != call.GroupStable {
+	if !g.hasAssignments() {
 		return
 	}
 	described := &call.GroupDescription{GroupSummary: g.GroupSummary, Members: g.describeMembers()}
@@ -144,6 +151,9 @@ func (g *consumerGroup) observe(h group.Host) {
 	})
 }
 
+// hasAssignments reports whether the group has members that may be reading.
+func (g *consumerGroup) hasAssignments() bool { return len(g.members) > 0 && !g.inRebalance() }
+
 // observeCommit takes a commit that was just applied.
 func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
 	if req.Delete {
@@ -158,7 +168,7 @@ func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
 		record.selfAssigned = req.Member == ""
 		if isNew {
 			record.restart(now)
-			record.assigned = g.State == call.GroupStable // only members can commit then
+			record.assigned = g.hasAssignments() // only members can commit then
 		}
 		record.attend(now, selfAssignedAbsence)
 		record.commit(now, stored.Offset)
@@ -175,7 +185,7 @@ func (g *consumerGroup) forgetDeletedOffsets() {
 func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription) {
 	now := h.Now()
 	d.Health.Now = max(1, h.Wall())
-	if g.inRebalance() {
+	if g.State.IsRebalancing() {
 		d.Health.RebalancingFor = now.Sub(g.progress.rebalanceStart)
 		d.Health.Awaited = g.awaited()
 	}
@@ -202,8 +212,16 @@ func (g *consumerGroup) awaited() string {
 	if g.State == call.GroupCompleting {
 		return g.leader
 	}
-	if absent := g.find(func(m *member) bool { return !m.joined }); absent != nil {
-		return absent.id
+	var absent *member
+	if g.Type == call.GroupConsumer {
+		isRevoking := func(m *member) bool { return m.consumer.IsRevoking() }
+		isBehind := func(m *member) bool { return m.consumer.Epoch != g.assignmentEpoch }
+		absent = cmp.Or(g.find(isRevoking), g.find(isBehind))
+	} else {
+		absent = g.find(func(m *member) bool { return !m.joined })
 	}
-	return ""
+	if absent == nil {
+		return ""
+	}
+	return absent.id
 }

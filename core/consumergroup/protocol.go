@@ -2,6 +2,7 @@ package consumergroup
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -47,20 +48,66 @@ func subscribedTopics(metadata []byte) []string {
 	return topics
 }
 
+type namedPartition struct {
+	topic     string
+	partition model.Partition
+}
+
+func (r *reader) partitions() (partitions []namedPartition) {
+	for topics := r.int32(); topics > 0 && !r.failed; topics-- {
+		topic := r.string()
+		// The length check keeps a truncated list from reporting partition 0.
+		for n := r.int32(); n > 0 && len(r.rest) >= 4 && !r.failed; n-- {
+			partitions = append(partitions, namedPartition{topic, model.Partition(r.int32())})
+		}
+	}
+	return partitions
+}
+
+// claimedPartitions returns the partitions that a member owned when it sent its metadata. Version 0 has none.
+func claimedPartitions(metadata []byte) []namedPartition {
+	r := reader{rest: metadata}
+	version := binary.BigEndian.Uint16(r.take(2))
+	for n := r.int32(); n > 0 && !r.failed; n-- {
+		r.string()
+	}
+	r.take(max(0, int(r.int32()))) // user data, which may be null
+	if version == 0 {
+		return nil
+	}
+	return r.partitions()
+}
+
+func assignedPartitions(assignment []byte) (partitions []namedPartition, hasUserData bool) {
+	r := reader{rest: assignment}
+	r.take(2) // version
+	partitions = r.partitions()
+	return partitions, r.int32() > 0
+}
+
+// encodeAssignment returns a classic assignment in version 0.
+func encodeAssignment(topics []call.TopicPartitions) []byte {
+	be := binary.BigEndian
+	out := be.AppendUint32([]byte{0, 0}, uint32(len(topics)))
+	for _, t := range topics {
+		out = append(be.AppendUint16(out, uint16(len(t.Name))), t.Name...)
+		out = be.AppendUint32(out, uint32(len(t.Partitions)))
+		for _, p := range t.Partitions {
+			out = be.AppendUint32(out, uint32(p))
+		}
+	}
+	return be.AppendUint32(out, math.MaxUint32) // the user data is null
+}
+
 // EachAssigned calls f for each partition that is assigned to a member of a group of consumers.
 func EachAssigned(g *call.GroupDescription, f func(member, topic string, p model.Partition)) {
 	if g.ProtocolType != consumerProtocol {
 		return
 	}
 	for _, m := range g.Members {
-		r := reader{rest: m.Assignment}
-		r.take(2) // version
-		for topics := r.int32(); topics > 0 && !r.failed; topics-- {
-			topic := r.string()
-			// The length check keeps a truncated assignment from reporting partition 0.
-			for n := r.int32(); n > 0 && len(r.rest) >= 4 && !r.failed; n-- {
-				f(m.ID, topic, model.Partition(r.int32()))
-			}
+		assigned, _ := assignedPartitions(m.Assignment)
+		for _, p := range assigned {
+			f(m.ID, p.topic, p.partition)
 		}
 	}
 }

@@ -21,6 +21,7 @@ type wait struct {
 	group    *consumerGroup // set while it waits for a rebalance
 	until    model.Mono     // end of that wait
 	resumed  bool           // see consumerGroup.join
+	topics   []namedTopic   // see command.namedTopics
 }
 
 type allocatedID struct{ group, instance, member string }
@@ -62,6 +63,8 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	switch req := req.(type) {
 	case *call.JoinGroup:
 		m.join(h, w, g, req)
+	case *call.ConsumerHeartbeat:
+		m.startHeartbeat(h, w, g, req)
 	case *call.SyncGroup:
 		// Only the leader's assignments change the state. Every other sync is a read.
 		if g.awaitsAssignments(req) {
@@ -92,6 +95,10 @@ func (m *Machine) join(h group.Host, w *wait, g *consumerGroup, req *call.JoinGr
 	mb, err := g.sender(&req.GroupMemberRef)
 	if err == nil {
 		mb.expires = h.Now().Add(mb.session)
+		if g.Type == call.GroupConsumer && req.Revision == 0 {
+			m.finish(h, w, &call.GroupJoined{Member: mb.id, Pending: true, Confirm: revisionOf(mb)}, nil)
+			return
+		}
 		// A waiting member repeats its join. That changes nothing, so it needs no entry.
 		repeated := mb.joined && mb.offers(req.Protocols)
 		if repeated {
@@ -134,7 +141,7 @@ func (m *Machine) importGroup(h group.Host, w *wait, req *call.ImportGroup) {
 
 func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
 	bytes := m.state.limitFor(w.req, m.config.StateBytes)
-	c := &command{kind: kindRequest, request: w.req,
+	c := &command{kind: kindRequest, request: w.req, namedTopics: w.topics,
 		limits: limits{members: m.config.MaxMembers, bytes: bytes, newMember: newMember}}
 	proposed := m.propose(h, c)
 	if !proposed {
@@ -152,9 +159,13 @@ func (m *Machine) applied(h group.Host, w *wait, out outcome) {
 	w.resumed = out.resumed
 	_, joins := w.req.(*call.JoinGroup)
 	_, syncs := w.req.(*call.SyncGroup)
-	if out.err == nil && (joins || syncs) {
+	_, isHeartbeat := w.req.(*call.ConsumerHeartbeat)
+	switch {
+	case out.err == nil && (joins || syncs):
 		m.await(h, w, out.group)
-	} else {
+	case out.err == nil && isHeartbeat:
+		m.finishHeartbeat(h, w, out.group, out.reassigned)
+	default:
 		m.finish(h, w, &call.Done{}, out.err)
 	}
 }
@@ -171,11 +182,9 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	case *call.SyncGroup:
 		m.await(h, w, g)
 	case *call.GroupHeartbeat:
-		mb, err := g.current(&req.GroupMemberRef)
-		if err == nil && (g.State == call.GroupPreparing || mb.evicting) { // success would promise a full session
-			err = g.rebalancing()
-		}
-		m.finish(h, w, &call.Done{}, err)
+		m.finish(h, w, &call.Done{}, m.checkClassicHeartbeat(h, g, req))
+	case *call.ConsumerHeartbeat:
+		m.readHeartbeat(h, w, g, req)
 	case *call.GetGroup:
 		described, err := m.Describe(req)
 		if err == nil && req.Members && req.Offsets && compat.Active(h.Catalog()) >= compat.V6 {
@@ -224,6 +233,10 @@ func (m *Machine) release(h group.Host, g *consumerGroup) {
 
 // response returns the current response to a join or sync.
 func (g *consumerGroup) response(w *wait) (resp call.Response, pending bool, err *model.Error) {
+	if g.Type == call.GroupConsumer {
+		resp, err = g.mixedResponse(w)
+		return resp, false, err
+	}
 	if req, ok := w.req.(*call.SyncGroup); ok {
 		m, err := g.current(&req.GroupMemberRef)
 		switch {

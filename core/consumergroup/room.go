@@ -42,16 +42,18 @@ func (s *state) roomFor(g *consumerGroup, exists bool, principal string, limit i
 // higher one if offsets take most of the room, as they also can after the limit was lowered. Members thus always
 // have half of the limit, and those of one principal a quarter.
 func (s *state) limitFor(req call.Request, limit int) int {
-	var principal string
 	switch req := req.(type) {
 	case *call.JoinGroup:
-		principal = req.Principal
+		return s.limitForMembers(req.Group, req.Principal, limit)
 	case *call.SyncGroup:
-		principal = req.Principal
-	default:
-		return limit
+		return s.limitForMembers(req.Group, req.Principal, limit)
+	case *call.ConsumerHeartbeat:
+		return s.limitForMembers(req.Group, req.Principal, limit)
 	}
-	name, _ := target(req)
+	return limit
+}
+
+func (s *state) limitForMembers(name, principal string, limit int) int {
 	g, exists := s.group(name)
 	reserve := limit / 2
 	if !exists || s.bytes <= principalBytes(limit-reserve) {

@@ -35,8 +35,14 @@ type consumerGroup struct {
 	active  model.Wall         // the clock's age at the last change
 	owner   string             // the principal that is charged for it; empty: none
 
+	// Of a group of the consumer type.
+	assignmentEpoch int32        // the Generation for which the members' targets were computed
+	fingerprint     uint64       // of the topics that they were computed for
+	topics          []namedTopic // by ID: at least those that are held or in a target
+
 	// The leader's memory.
 	timers   groupTimers
+	planner  planner
 	progress progress
 }
 
@@ -45,10 +51,12 @@ type member struct {
 	session, rebalance           time.Duration // timeouts
 	protocols                    []call.NamedBytes
 	assignment                   []byte
-	joined                       bool // for the next generation
+	joined                       bool           // for the next generation
+	consumer                     *consumerState // nil in a classic group
 
 	// The leader's memory.
 	expires  model.Mono // 0: its session has not started
+	due      model.Mono // when it is evicted unless it has revoked or joined as it was asked to; 0: never
 	evicting bool       // its eviction is proposed
 }
 
@@ -62,7 +70,7 @@ const (
 
 func (m *member) size() int {
 	return memberBytes + len(m.id) + len(m.instance) + len(m.clientID) + len(m.host) + len(m.assignment) +
-		namedSize(m.protocols)
+		namedSize(m.protocols) + m.consumer.size()
 }
 
 func namedSize(list []call.NamedBytes) (n int) {
@@ -75,6 +83,9 @@ func namedSize(list []call.NamedBytes) (n int) {
 func (g *consumerGroup) memberSize() (n int) {
 	for _, m := range g.members {
 		n += m.size()
+	}
+	for _, t := range g.topics {
+		n += topicBytes + len(t.name)
 	}
 	return n
 }
@@ -140,8 +151,9 @@ func compareOffsets(a, b call.GroupOffset) int {
 
 // The versions of the snapshot. Each is written only if the state has what it adds.
 const (
-	ownersVersion = 2 // the groups' owners
-	epochsVersion = 3 // the leader epochs of offsets
+	ownersVersion    = 2 // the groups' owners
+	epochsVersion    = 3 // the leader epochs of offsets
+	consumersVersion = 4 // groups of the consumer type
 )
 
 func (s *state) hasEpochs() bool {
@@ -157,7 +169,9 @@ func (s *state) hasOwners() bool {
 func (s *state) Code(c *wire.Codec) {
 	version := uint8(1)
 	switch {
-	case c.Decoding || s.hasEpochs():
+	case c.Decoding || s.hasConsumers():
+		version = consumersVersion
+	case s.hasEpochs():
 		version = epochsVersion
 	case s.hasOwners():
 		version = ownersVersion
@@ -178,6 +192,9 @@ func (s *state) Code(c *wire.Codec) {
 			for i := range (*g).offsets {
 				wire.Int(c, &(*g).offsets[i].Epoch)
 			}
+		}
+		if version >= consumersVersion {
+			(*g).codeConsumers(c)
 		}
 	})
 }
@@ -235,15 +252,18 @@ func decodeState(snapshot []byte) (s state, err error) {
 func (g *consumerGroup) check() error {
 	var problem string
 	switch {
+	case !slices.IsSortedFunc(g.offsets, compareOffsets):
+		problem = "its offsets are out of order"
+	case g.Type != call.GroupClassic:
+		problem = g.consumersProblem()
 	case g.State > call.GroupStable || (g.State == call.GroupEmpty) != (len(g.members) == 0):
 		problem = "its state does not match its members"
 	case g.State >= call.GroupCompleting && g.member(g.leader) == nil:
 		problem = "its leader is not a member"
 	case len(g.members) > 0 && !g.accepts(nil, g.members[0].protocols):
 		problem = "its members share no protocol"
-	case !slices.IsSortedFunc(g.offsets, compareOffsets):
-		problem = "its offsets are out of order"
-	default:
+	}
+	if problem == "" {
 		return nil
 	}
 	return fmt.Errorf("consumer group %q: %s", g.Name, problem)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/assignment"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -36,6 +37,12 @@ func Validate(req call.Request) *model.Error {
 	case *call.JoinGroup:
 		err = cmp.Or(err, validateJoin(req))
 		size = namedSize(req.Protocols)
+	case *call.ConsumerHeartbeat:
+		err = cmp.Or(err, validateHeartbeat(req))
+		for _, topic := range req.Topics {
+			size += topicBytes + len(topic)
+		}
+		size += 4 * len(req.Owned) // as in Kafka's encoding
 	case *call.SyncGroup:
 		size = namedSize(req.Assignments)
 	case *call.CommitOffsets:
@@ -61,6 +68,32 @@ func validateJoin(req *call.JoinGroup) *model.Error {
 	case req.ProtocolType == "" || len(req.Protocols) == 0 || len(req.Protocols) > maxProtocols ||
 		slices.ContainsFunc(req.Protocols, badName):
 		return model.Invalid("protocols", "must have a type and 1 to %d names", maxProtocols)
+	}
+	return nil
+}
+
+func validateHeartbeat(req *call.ConsumerHeartbeat) *model.Error {
+	joins := req.Generation == call.JoinEpoch
+	switch {
+	case req.Member == "":
+		return model.Invalid("member", "must have an ID")
+	case req.Generation < call.StaticLeaveEpoch, req.Generation == call.StaticLeaveEpoch && req.Instance == "":
+		return model.Invalid("member_epoch", "must be at least -1, or -2 with an instance ID")
+	case req.SessionTimeout < minSessionTimeout || req.SessionTimeout > maxSessionTimeout:
+		return model.Invalid("session_timeout", "must be from %v to %v", minSessionTimeout, maxSessionTimeout)
+	case req.RebalanceTimeout < 0 || req.RebalanceTimeout > maxRebalanceTimeout || joins && req.RebalanceTimeout == 0:
+		return model.Invalid("rebalance_timeout", "must be positive and at most %v", maxRebalanceTimeout)
+	case joins && (!req.HasOwned || len(req.Owned) > 0):
+		return model.Invalid("topic_partitions", "must be an empty list in a join")
+	case joins && !req.HasTopics && !req.HasPattern:
+		return model.Invalid("subscription", "must have topics or a regular expression in a join")
+	case max(len(req.ClientID), len(req.Host), len(req.Rack)) > maxIDBytes:
+		return model.Invalid("client_id", "and the rack must have at most %d bytes", maxIDBytes)
+	case req.Assignor != "" && assignment.AssignorNamed(req.Assignor) == nil:
+		return model.Invalid("assignor", "must be %s or %s", assignment.Uniform, assignment.Range)
+	}
+	if err := assignment.CheckPattern(req.Pattern); err != nil {
+		return model.Invalid("pattern", "is not a usable regular expression: %.300s", err.Error())
 	}
 	return nil
 }

@@ -33,7 +33,10 @@ func (g *Gateway) consumerGroup(rq *request, c call.GroupCall) {
 	case *call.JoinGroup:
 		join := *c
 		join.Principal = g.groupPrincipal(rq)
-		g.awaitRebalance(rq, coordinator, &join)
+		join.Revision = 0
+		g.joinGroup(rq, coordinator, &join)
+	case *call.ConsumerHeartbeat:
+		g.consumerHeartbeat(rq, coordinator, *c)
 	case *call.SyncGroup:
 		sync := *c
 		sync.Principal = g.groupPrincipal(rq)
@@ -45,6 +48,44 @@ func (g *Gateway) consumerGroup(rq *request, c call.GroupCall) {
 
 func (g *Gateway) awaitRebalance(rq *request, coordinator model.GroupID, req call.Request) {
 	g.ask(rq, coordinator, req, call.MaxGroupWait, func(resp call.Response, err *model.Error) { g.reply(rq, resp, err) })
+}
+
+func (g *Gateway) joinGroup(rq *request, coordinator model.GroupID, join *call.JoinGroup) {
+	g.ask(rq, coordinator, join, call.MaxGroupWait, func(resp call.Response, err *model.Error) {
+		joined, _ := resp.(*call.GroupJoined)
+		if err != nil || joined.Confirm == 0 {
+			g.reply(rq, resp, err)
+			return
+		}
+		confirmed := *join
+		confirmed.Revision = joined.Confirm
+		g.awaitRebalance(rq, coordinator, &confirmed)
+	})
+}
+
+func (g *Gateway) consumerHeartbeat(rq *request, coordinator model.GroupID, c call.ConsumerHeartbeat) {
+	c.Principal = g.groupPrincipal(rq)
+	c.Viewer, c.MapVersion, c.Revision = "", 0, 0
+	if rq.guard != nil && rq.guard.Caller.Builtin == 0 {
+		c.Viewer = rq.guard.Caller.Principal
+	}
+	send := func() {
+		c.MapVersion = g.h.Catalog().Version()
+		askFor(g, rq, coordinator, &c, func(a *call.ConsumerAssignment) {
+			if a.Confirm == 0 {
+				g.reply(rq, a, nil)
+				return
+			}
+			confirmed := c
+			confirmed.Revision = a.Confirm
+			g.forward(rq, coordinator, &confirmed)
+		})
+	}
+	if c.Generation == call.JoinEpoch {
+		g.withTopics(rq, send) // it may convert the group
+	} else {
+		send()
+	}
 }
 
 // groupPrincipal returns the principal that is charged for what a request adds to a consumer group, or "".

@@ -125,10 +125,6 @@ func (g group) absence(p *call.GroupPartition) time.Duration {
 
 func (g group) isAbandoned(p *call.GroupPartition) bool { return g.absence(p) >= patience(p) }
 
-func (g group) isRebalancing() bool {
-	return g.State == call.GroupPreparing || g.State == call.GroupCompleting
-}
-
 // describeMember returns a member's ID with its host.
 func (g group) describeMember(id string) string {
 	for _, m := range g.Members {
@@ -314,7 +310,7 @@ func (g group) beforeUpgrade() *Diagnosis {
 func (g group) ok() Diagnosis {
 	d := Diagnosis{Cause: OK, Summary: "The consumers are keeping up."}
 	switch {
-	case g.isRebalancing():
+	case g.State.IsRebalancing():
 		d.Summary = "The group is rebalancing."
 	case g.lag() == 0:
 		d.Summary = "No message is waiting."

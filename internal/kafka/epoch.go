@@ -69,6 +69,10 @@ func ToCommitted(epoch int32) call.CommittedEpoch { return call.CommittedEpoch(e
 // FromCommitted is the inverse of ToCommitted.
 func FromCommitted(epoch call.CommittedEpoch) int32 { return int32(epoch) - 1 }
 
+// EpochOfOffset returns the epoch to report for an offset in the topic id that was committed with an epoch. It is never
+// above that of the records. librdkafka orders positions by epoch first, and would commit none of those that follow.
+func EpochOfOffset(committed int32, id model.TopicID) int32 { return min(committed, FirstEpoch(id)) }
+
 // SetLeaderEpoch stamps the batches that an Encoder has encoded. Their checksums do not cover the field.
 func SetLeaderEpoch(batches []byte, epoch int32) {
 	for len(batches) > 0 {

@@ -68,8 +68,13 @@ const (
 	InvalidRecord                      Code = 87
 	UnknownTopicID                     Code = 100
 	FetchSessionTopicIDError           Code = 106
+	FencedMemberEpoch                  Code = 110
+	UnreleasedInstanceID               Code = 111
+	UnsupportedAssignor                Code = 112
+	StaleMemberEpoch                   Code = 113
 	MismatchedEndpointType             Code = 114
 	UnsupportedEndpointType            Code = 115
+	InvalidRegularExpression           Code = 128
 	RebootstrapRequired                Code = 129
 )
 

@@ -21,6 +21,12 @@ func GroupCode(err *model.Error) Code {
 		return RebalanceInProgress
 	case call.ReasonFencedInstance:
 		return FencedInstanceID
+	case call.ReasonFencedEpoch:
+		return FencedMemberEpoch
+	case call.ReasonStaleEpoch:
+		return StaleMemberEpoch
+	case call.ReasonUnreleasedInstance:
+		return UnreleasedInstanceID
 	case call.ReasonInconsistentProtocol:
 		return InconsistentGroupProtocol
 	case call.ReasonGroupInUse:
@@ -63,6 +69,10 @@ func invalidGroupRequest(field string) Code {
 		return InvalidSessionTimeout
 	case "protocols":
 		return InconsistentGroupProtocol
+	case "assignor":
+		return UnsupportedAssignor
+	case "pattern":
+		return InvalidRegularExpression
 	}
 	return InvalidRequest
 }

@@ -41,12 +41,20 @@ func (f injection) changeCoordinator() {
 
 // announceJoin tells a waiting CoordinatorChange that a client of the test is joining a consumer group.
 func (c *Cluster) announceJoin(host string, request call.Client) {
-	join, ok := request.(*call.JoinGroup)
-	if !ok || host == rebalanceHost {
+	group := ""
+	switch q := request.(type) {
+	case *call.JoinGroup:
+		group = q.Group
+	case *call.ConsumerHeartbeat:
+		if q.HasOwned { // it joins, or confirms a change of its partitions
+			group = q.Group
+		}
+	}
+	if group == "" || host == rebalanceHost {
 		return
 	}
 	select {
-	case c.joins <- join.Group:
+	case c.joins <- group:
 	default:
 	}
 }

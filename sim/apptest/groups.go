@@ -73,7 +73,7 @@ type groupMember struct{ group, host string }
 // groupSubscription is what a member has asked for when it last joined.
 type groupSubscription struct {
 	topics    []string
-	assignors []string
+	assignors []string // nil in the consumer protocol
 }
 
 // observeJoin remembers a member's subscription. It requires r.mu.
@@ -89,6 +89,19 @@ func (r *recorder) observeJoin(host string, join *call.JoinGroup) {
 		subscription.assignors = append(subscription.assignors, protocol.Name)
 	}
 	r.groupMembers[groupMember{join.Group, host}] = subscription
+}
+
+// observeHeartbeat is observeJoin for the consumer protocol. It requires r.mu.
+func (r *recorder) observeHeartbeat(host string, heartbeat *call.ConsumerHeartbeat) {
+	if heartbeat.Leaves() || !heartbeat.HasTopics && !heartbeat.HasPattern {
+		return
+	}
+	member := groupMember{heartbeat.Group, host}
+	subscription := r.groupMembers[member]
+	if heartbeat.HasTopics {
+		subscription.topics = heartbeat.Topics
+	}
+	r.groupMembers[member] = subscription
 }
 
 // groupOf returns the consumer group on whose behalf a host sends a request, or "". A fetch does not name its
@@ -118,7 +131,10 @@ func (r *recorder) groupsInUse() map[string]groupSubscription {
 	groups := map[string]groupSubscription{}
 	byHost := func(a, b groupMember) int { return cmp.Compare(a.host, b.host) }
 	for _, member := range slices.SortedFunc(maps.Keys(r.groupMembers), byHost) {
-		groups[member.group] = r.groupMembers[member]
+		// A member that joins a mixed group must share an assignor with its classic members.
+		if subscription := r.groupMembers[member]; subscription.assignors != nil || groups[member.group].assignors == nil {
+			groups[member.group] = subscription
+		}
 	}
 	return groups
 }

@@ -68,6 +68,8 @@ func canLoseResponse(request call.Client) bool {
 		return true
 	case *call.JoinGroup, *call.SyncGroup, *call.GroupHeartbeat, *call.LeaveGroup, *call.CommitOffsets:
 		return true
+	case *call.ConsumerHeartbeat:
+		return true
 	case *call.LocatePartitions: // the start of a Kafka fetch
 		return true
 	case *call.GetGroup:

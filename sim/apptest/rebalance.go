@@ -104,7 +104,11 @@ func (m *idleMember) join(ctx context.Context) *kmsg.JoinGroupResponse {
 	request := &kmsg.JoinGroupRequest{Version: 5, Group: m.group, ProtocolType: consumerProtocol,
 		SessionTimeoutMillis: int32(idleMemberSession.Milliseconds())}
 	metadata := kmsg.ConsumerMemberMetadata{Topics: m.subscription.topics}
-	for _, assignor := range m.subscription.assignors {
+	assignors := m.subscription.assignors
+	if assignors == nil {
+		assignors = []string{"range"} // any will do, because the coordinator assigns
+	}
+	for _, assignor := range assignors {
 		request.Protocols = append(request.Protocols,
 			kmsg.JoinGroupRequestProtocol{Name: assignor, Metadata: metadata.AppendTo(nil)})
 	}

@@ -213,6 +213,8 @@ func (r *recorder) observe(host string, id checker.ClientID, request call.Client
 	switch q := request.(type) {
 	case *call.JoinGroup:
 		r.observeJoin(host, q)
+	case *call.ConsumerHeartbeat:
+		r.observeHeartbeat(host, q)
 	case *call.Pull:
 		r.served[member{q.Subscription, q.Member}] = id
 	case *call.CreateSubscriptionCall:

@@ -15,7 +15,7 @@ var pureStd = strings.Fields(`
 	encoding encoding/base64 encoding/binary encoding/hex encoding/json
 	errors fmt hash hash/crc32 hash/crc64 hash/fnv html io io/fs iter maps math math/bits
 	slices sort strconv strings text/tabwriter text/template time unicode unicode/utf8
-	crypto/sha256 path embed`)
+	crypto/sha256 path embed regexp regexp/syntax`)
 
 // bannedStd says why a pure package must not import a standard one, and what
 // to use. What is in neither list is banned for not having been looked at.

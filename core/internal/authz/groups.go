@@ -17,6 +17,10 @@ func (k checker) group(c call.GroupCall) (err *model.Error) {
 		for i := 0; i < len(c.Topics) && err == nil; i++ {
 			err = k.describe(k.rules.ShowTopic(c.Topics[i]), c.Topics[i])
 		}
+	case *call.ConsumerHeartbeat: // its assignment reveals the topics' partitions
+		for i := 0; i < len(c.Topics) && err == nil; i++ {
+			err = k.describe(k.rules.ShowTopic(c.Topics[i]), c.Topics[i])
+		}
 	case *call.DeleteGroup:
 		needed = auth.Manage
 	case *call.CommitOffsets:
@@ -44,4 +48,9 @@ func (k checker) group(c call.GroupCall) (err *model.Error) {
 func filterGroup(rules auth.Rules, d *call.GroupDescription) {
 	d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return !rules.ShowTopic(o.Topic) })
 	d.Partitions = slices.DeleteFunc(d.Partitions, func(p call.GroupPartition) bool { return !rules.ShowTopic(p.Topic) })
+	isHidden := func(t call.TopicPartitions) bool { return !rules.ShowTopic(t.Name) }
+	for i := range d.Consumers {
+		c := &d.Consumers[i]
+		c.Assigned, c.Target = slices.DeleteFunc(c.Assigned, isHidden), slices.DeleteFunc(c.Target, isHidden)
+	}
 }

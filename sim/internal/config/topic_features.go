@@ -21,6 +21,13 @@ const (
 	RedriveOnlyFailed
 )
 
+// Values of LoadFields.GroupProtocol.
+const (
+	ClassicProtocol = iota
+	ConsumerProtocol
+	MixedProtocols // each process picks one, so the group converts back and forth
+)
+
 // Values of LoadFields.Secured.
 const (
 	SecuredByRules = 1 + iota
@@ -63,6 +70,16 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 		drawWithStore(s, o)
 	}
 	l.PubSub = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3)
+}
+
+func drawGroupProtocol(s *random.Stream, o *Options) {
+	if o.Load.Group > 0 {
+		o.Load.GroupProtocol = random.Pick(s, ClassicProtocol, ClassicProtocol, ConsumerProtocol, MixedProtocols,
+			MixedProtocols)
+	}
+	if o.Load.GroupProtocol != ClassicProtocol { // a single partition would stay with its first owner
+		o.Topics[0].Partitions = max(o.Topics[0].Partitions, 3)
+	}
 }
 
 // drawWithStore adds the conditions in which hidden topics and the object store depend on each other.

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -36,6 +37,7 @@ type groupLoad struct {
 
 	membership membershipChecker
 	offsets    offsetChecker
+	owners     ownerChecker
 }
 
 func (r *Runner) startGroup() {
@@ -51,11 +53,17 @@ func (r *Runner) startGroup() {
 	g.offers = random.Pick(c.rand, [][]string{{eager}}, [][]string{{cooperative}},
 		[][]string{{eager}, {cooperative, eager}, {cooperative, eager}, {eager, cooperative}})
 	g.membership, g.offsets.commits, r.group = newMembershipChecker(g), map[string]*offsetOp{}, g
+	g.owners = ownerChecker{g, &call.GroupDescription{}}
 	if s := w.Stream("workload late requests"); s.IntN(3) == 0 {
 		g.lateRequests = s
 	}
 	g.watchCommits()
 	g.awaitUpgrade()
+}
+
+// mayConvert reports whether any process may use the consumer protocol. Members then have epochs of their own.
+func (g *groupLoad) mayConvert() bool {
+	return g.run.World.Opts.Load.GroupProtocol != config.ClassicProtocol
 }
 
 // awaitUpgrade starts the clients once the cluster version allows groups, which may be never.
@@ -113,12 +121,19 @@ func recoverable(q call.Client, result call.ClientResult, err *model.Error) bool
 		sender = *q.Sender()
 	}
 	_, joins := q.(*call.JoinGroup)
+	heartbeat, _ := q.(*call.ConsumerHeartbeat)
 	switch kafka.GroupCode(err) {
 	case kafka.None:
 		committed, ok := result.(*call.OffsetsCommitted)
 		return !ok || cmp.Or(committed.Errs...) == nil
 	case kafka.CoordinatorNotAvailable, kafka.UnknownMemberID, kafka.IllegalGeneration, kafka.RebalanceInProgress:
 		return true
+	case kafka.FencedMemberEpoch:
+		return heartbeat != nil
+	case kafka.StaleMemberEpoch:
+		return heartbeat == nil && speaksConsumerProtocol(sender.Member)
+	case kafka.UnreleasedInstanceID: // until the session of its previous process ends
+		return heartbeat != nil && sender.Instance != ""
 	case kafka.FencedInstanceID:
 		return sender.Instance != "" && sender.Member != ""
 	case kafka.NonEmptyGroup, kafka.GroupIDNotFound:
@@ -253,6 +268,9 @@ func (g *groupLoad) unsettled(found *call.GroupDescription) string {
 	}
 	if len(found.Partitions) < int(g.run.partitions(g.topic)) {
 		return "a partition is not assigned"
+	}
+	if found.Type == call.GroupConsumer {
+		return g.unsettledOwners(found)
 	}
 	return ""
 }

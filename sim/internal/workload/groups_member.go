@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -34,9 +35,11 @@ type groupMember struct {
 	reading     []model.Partition   // owned, and with a position from the committed offsets
 	zombie      *call.CommitOffsets // prepared before the last rebalance
 	pausedUntil time.Duration
-	lastAnswer  time.Duration // of the coordinator, to a join or heartbeat
-	unconfirmed bool          // no coordinator has accepted the member ID yet
-	alone       bool          // no other process of its slot has run since it started
+	lastAnswer  time.Duration  // of the coordinator, to a join or heartbeat
+	unconfirmed bool           // no coordinator has accepted the member ID yet
+	alone       bool           // no other process of its slot has run since it started
+	overtaken   bool           // a classic rebalance has gone on without regard to its partitions
+	loop        *heartbeatLoop // nil in the classic protocol
 }
 
 // assignment is one member's part of what a leader computed.
@@ -59,13 +62,18 @@ func (g *groupLoad) start(slot int) {
 	m.ref = call.GroupMemberRef{GroupRef: g.ref, Instance: g.instances[slot], Generation: -1}
 	m.alone = true
 	for _, other := range g.started {
-		if other.slot == slot && !other.dead {
+		if other.slot == slot && (!other.dead || other.loop.mayJoinLate()) {
 			m.alone, other.alone = false, false
 		}
 	}
 	g.started = append(g.started, m)
 	g.members[slot] = m
-	m.join()
+	protocol := g.run.World.Opts.Load.GroupProtocol
+	if protocol == config.ConsumerProtocol || protocol == config.MixedProtocols && c.rand.IntN(2) == 0 {
+		m.startHeartbeats()
+	} else {
+		m.join()
+	}
 	m.poll()
 }
 
@@ -102,7 +110,10 @@ func (m *groupMember) leave(restartIn time.Duration) {
 	if m.dead {
 		return
 	}
-	if m.commit(m.positions()); m.ref.Member != "" {
+	m.commit(m.positions())
+	if m.loop != nil {
+		m.group.ask(m.group.admin, m.loop.leaveRequest(), nil)
+	} else if m.ref.Member != "" {
 		m.group.ask(m.group.admin, &call.LeaveGroup{GroupMemberRef: m.ref}, nil)
 	}
 	m.exit(restartIn)
@@ -198,11 +209,24 @@ func (g *groupLoad) assign(joined *call.GroupJoined) (encoded []call.NamedBytes)
 	for i, m := range members {
 		a := &parts[i]
 		a.plan, a.generation, a.member, a.covered = g.plans, joined.Generation, identity(m.ID, m.Instance), covered
-		data := append(appendPartitions([]byte{0, 0}, g.topic, a.partitions), 0, 0, 0, 8) // the size of the user data
-		data = binary.BigEndian.AppendUint64(data, uint64(len(g.assignments)))
+		data := append(appendPartitions([]byte{0, 0}, g.topic, a.partitions), 0, 0, 0, 0) // user data would stop a conversion
+		data = binary.BigEndian.AppendUint64(data, uint64(len(g.assignments)))            // readers ignore further fields
 		g.assignments[string(data)], encoded = a, append(encoded, call.NamedBytes{Name: m.ID, Data: data})
 	}
 	return encoded
+}
+
+// coordinatorsPlan marks the assignments in a group of the consumer type.
+const coordinatorsPlan = -1
+
+// assignmentOf decodes the response to a sync, or returns nil.
+func (g *groupLoad) assignmentOf(encoded []byte) *assignment {
+	if a := g.assignments[string(encoded)]; a != nil || len(encoded) == 0 || !g.mayConvert() {
+		return a
+	}
+	d := &call.GroupDescription{Members: []call.GroupMember{{Assignment: encoded}}}
+	d.ProtocolType = "consumer"
+	return &assignment{plan: coordinatorsPlan, partitions: partitionsOf(d, "")}
 }
 
 func appendString(b []byte, s string) []byte {
@@ -226,10 +250,15 @@ func (m *groupMember) sync(q *call.SyncGroup) {
 			return
 		}
 		synced := result.(*call.GroupSynced)
-		if m.assigned = m.group.assignments[string(synced.Assignment)]; synced.Pending || m.assigned == nil {
+		m.assigned = m.group.assignmentOf(synced.Assignment)
+		if synced.Pending || m.assigned == nil {
 			m.after(0, again)
 			return
 		}
+		if m.assigned.plan == coordinatorsPlan {
+			m.group.owners.checkGrant(m, m.assigned.partitions)
+		}
+		m.overtaken = false
 		revoked := func(p model.Partition) bool { return !slices.Contains(m.assigned.partitions, p) }
 		next := m.heartbeat
 		if slices.ContainsFunc(m.owned, revoked) {

@@ -84,6 +84,11 @@ func (k *membershipChecker) invoke(q call.Client) world.Answer {
 		if q.Member == "" && q.Instance != "" {
 			k.removals[q.Instance]++
 		}
+	case *call.ConsumerHeartbeat:
+		isClassic := func(m *memberFacts) bool { return m.instance == q.Instance }
+		if q.Generation == call.JoinEpoch && q.Instance != "" && slices.ContainsFunc(k.members, isClassic) {
+			k.removals[q.Instance]++
+		}
 	}
 	return func(result call.ClientResult, err *model.Error) {
 		x.comparable = x.comparable && x.deletions == k.deletions
@@ -106,6 +111,9 @@ func (x *exchange) check(q call.Client, result call.ClientResult, err *model.Err
 			x.served(&q.GroupMemberRef, groupAdvances, "heartbeat").heartbeat = x.sent
 		}
 	case *call.CommitOffsets:
+		if speaksConsumerProtocol(q.Member) {
+			return // its ID can return; see ownerChecker
+		}
 		if q.Member != "" && x.accepted(&q.GroupMemberRef, err) {
 			x.served(&q.GroupMemberRef, groupFencesCommit, "commit")
 		} else if q.Member == "" && !q.Delete && err == nil {
@@ -182,7 +190,9 @@ func (x *exchange) served(ref *call.GroupMemberRef, invariant, what string) *mem
 	if m.joined = cmp.Or(m.joined, x.w.Loop.Now); m.removed > 0 && m.removed < x.sent {
 		x.w.Violate(m.invariant, "the %s of %s succeeded after %s at %v", what, m.id, m.removedBy, m.removed)
 	}
-	x.observe(ref.Generation, invariant, "the successful "+what+" of "+m.id)
+	if !x.group.mayConvert() {
+		x.observe(ref.Generation, invariant, "the successful "+what+" of "+m.id)
+	}
 	return m
 }
 
@@ -202,6 +212,9 @@ func (x *exchange) joined(q *call.JoinGroup, r *call.GroupJoined) {
 		groupAdvances, "join")
 	x.remove(groupFencesMember, "the join of "+m.id,
 		func(old *memberFacts) bool { return old != m && m.instance != "" && old.instance == m.instance })
+	if r.Leader == "" && x.group.mayConvert() {
+		return // the coordinator assigns
+	}
 	facts, leader := x.generation(r.Generation), identity(r.Leader, x.member(r.Leader, "").instance)
 	facts.protocol, facts.leader = cmp.Or(facts.protocol, r.Protocol), cmp.Or(facts.leader, leader)
 	offered := slices.ContainsFunc(q.Protocols, func(p call.NamedBytes) bool { return p.Name == r.Protocol })
@@ -212,7 +225,10 @@ func (x *exchange) joined(q *call.JoinGroup, r *call.GroupJoined) {
 
 func (x *exchange) synced(q *call.SyncGroup, r *call.GroupSynced) {
 	m, facts := x.served(&q.GroupMemberRef, groupAdvances, "sync"), x.generation(q.Generation)
-	a := cmp.Or(x.group.assignments[string(r.Assignment)], &assignment{})
+	a := cmp.Or(x.group.assignmentOf(r.Assignment), &assignment{})
+	if a.plan == coordinatorsPlan {
+		return
+	}
 	if facts.plan = cmp.Or(facts.plan, a.plan); a.plan != facts.plan || a.generation != q.Generation ||
 		a.member != identity(m.id, m.instance) {
 		x.w.Violate(groupAgrees, "%s got %+v in generation %d, which has %+v", m.id, a, q.Generation, facts)

@@ -37,6 +37,7 @@ type offsetOp struct {
 	call.GroupOffset
 	read, deletesGroup bool
 	generation         int32 // that the group had when it took effect; -1: any
+	sender             call.GroupMemberRef
 	refused, applied   bool
 	sent, done         time.Duration // done is unanswered until it is known to have taken effect
 }
@@ -99,7 +100,10 @@ func (k *offsetChecker) invoke(g *groupLoad, q call.Client) world.Answer {
 			if !q.Delete && w.Versions.Acknowledged >= compat.V5 {
 				o.Epoch = call.CommittedEpoch(k.count % 4)
 			}
-			op.GroupOffset, op.generation = *o, q.Generation
+			op.GroupOffset, op.sender = *o, q.GroupMemberRef
+			if !g.mayConvert() {
+				op.generation = q.Generation
+			}
 			writes = append(writes, k.add(op))
 			k.commits[o.Metadata] = writes[i]
 		}
@@ -141,7 +145,7 @@ func (g *groupLoad) watchCommits() {
 		if view.Group != coordinator || view.Applied <= applied || g.finished {
 			return
 		}
-		now := described(m.Describe(&call.GetGroup{GroupRef: g.ref, Offsets: true}))
+		now := described(m.Describe(&call.GetGroup{GroupRef: g.ref, Members: true, Offsets: true}))
 		for _, o := range now.Offsets {
 			commit := g.offsets.commits[o.Metadata]
 			if commit == nil || offsetOf(before, o.Partition) == o {
@@ -150,11 +154,16 @@ func (g *groupLoad) watchCommits() {
 			if commit.applied {
 				w.Violate(groupLinearizable, "the commit of %+v was applied twice", o)
 			}
-			if commit.applied = true; commit.generation >= 0 && commit.generation < before.Generation {
+			commit.applied = true
+			generation := commit.sender.Generation
+			if before.Type == call.GroupConsumer {
+				g.owners.checkCommit(commit, before, now)
+			} else if generation >= 0 && generation < before.Generation {
 				w.Violate(groupFencesCommit, "a commit of generation %d was applied in generation %d",
-					commit.generation, before.Generation)
+					generation, before.Generation)
 			}
 		}
+		g.owners.observe(now)
 		applied, before = view.Applied, now
 	}
 }

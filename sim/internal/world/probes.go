@@ -18,6 +18,8 @@ var ownProbes = []string{
 	"stream extends unread messages",
 	"kafka client follows a new leader", "lookup in a batch with LogAppendTime",
 	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
+	"group member revokes incrementally", "group converted to the consumer protocol",
+	"group converted to the classic protocol",
 	"final log has gaps from compaction", "scheduled message released", "scheduled message canceled",
 	"dead letter redriven", "consumer leaves during faults", "invalid request refused",
 	"object lost while its messages are on disk",

@@ -48,6 +48,7 @@ func apis() map[kmsg.Key]api {
 		kmsg.DeleteGroups:   handle(0, 3, (*request).deleteGroups),
 
 		kmsg.ConsumerGroupHeartbeat: handle(0, 1, (*request).consumerGroupHeartbeat),
+		kmsg.ConsumerGroupDescribe:  handle(0, 1, (*request).consumerGroupDescribe),
 		kmsg.ShareGroupHeartbeat:    handle(1, 1, (*request).shareGroupHeartbeat),
 
 		kmsg.CreateTopics:            handle(0, 7, (*request).createTopics),
@@ -71,7 +72,8 @@ func isListing(req kmsg.Request) bool {
 		wantsAll := func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil }
 		return (req.Version < 8 && req.Topics == nil) || slices.ContainsFunc(req.Groups, wantsAll)
 	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest, *kmsg.DescribeACLsRequest,
-		*kmsg.DescribeLogDirsRequest, *kmsg.DescribeTopicPartitionsRequest, *kmsg.ListPartitionReassignmentsRequest:
+		*kmsg.DescribeLogDirsRequest, *kmsg.DescribeTopicPartitionsRequest, *kmsg.ListPartitionReassignmentsRequest,
+		*kmsg.ConsumerGroupDescribeRequest:
 		return true
 	}
 	return false

@@ -37,7 +37,7 @@ func (c *conn) readBody(r *request, loginDeadline time.Time) bool {
 
 	b := bodyReader{request: r, deadline: loginDeadline,
 		decodeBytes: min(r.header.decodeBound(r.api), control.Requests.Largest()-r.header.size)}
-	if c.session != nil {
+	if !c.awaitsLogin() {
 		b.deadline = time.Now().Add(admission.BodyTimeout)
 	}
 	data, ok := b.read()

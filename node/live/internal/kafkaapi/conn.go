@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
@@ -25,7 +26,7 @@ const (
 )
 
 // conn is a client's connection. Its reader goroutine owns the fields; the handlers of open
-// APIs may use them too, because the reader waits for those. Only exclusive requests use joined and knowsOldVersions.
+// APIs may use them too, because the reader waits for those. Only exclusive requests use joined and advertised.
 type conn struct {
 	server *Server
 	socket net.Conn
@@ -42,7 +43,8 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
-	knowsOldVersions    bool // ApiVersions was answered at cluster version 3
+	advertised          compat.Version // the cluster version at which ApiVersions was answered; 0: it was not
+	hasCertificate      bool           // of a client, as far as its requests have shown
 	slowReads           *slowReads
 
 	refused       sync.Once
@@ -142,10 +144,16 @@ func (c *conn) readUntil(deadline time.Time) bool {
 	return c.socket.SetReadDeadline(deadline) == nil && c.reading.Err() == nil
 }
 
+// awaitsLogin reports whether the client has yet to send a credential. Without authentication it needs none, and a
+// certificate is one, although the session starts only with the first request that needs it.
+func (c *conn) awaitsLogin() bool {
+	return c.session == nil && c.server.node.Guard.Enabled() && !c.hasCertificate
+}
+
 // awaitRequest waits for the first byte of a request. A connection that is owed a response is not idle.
 func (c *conn) awaitRequest(deadline time.Time) bool {
 	for {
-		if c.session != nil {
+		if !c.awaitsLogin() {
 			deadline = time.Now().Add(idleTimeout)
 		}
 		if !c.readUntil(deadline) {
@@ -172,7 +180,9 @@ func (c *conn) readRequest(loginDeadline time.Time) bool {
 		return false
 	}
 	s := c.server
-	if !s.credentials.AllowsPlaintext() && !tlsnet.IdentityOf(c.base).Encrypted {
+	identity := tlsnet.IdentityOf(c.base)
+	c.hasCertificate = identity.Principal != ""
+	if !s.credentials.AllowsPlaintext() && !identity.Encrypted {
 		return c.refuse("plaintext", errors.New("this node requires TLS"))
 	}
 	r := &request{server: s, conn: c, header: h, api: s.apis[h.key]}

@@ -30,7 +30,7 @@ func (r *request) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.F
 	case transactionKey:
 		refusal = errTransactions
 	default:
-		refusal = kafka.Errorf(kafka.InvalidRequest, "Tapedeck has coordinators only for classic consumer groups")
+		refusal = kafka.Errorf(kafka.InvalidRequest, "Tapedeck has coordinators only for consumer groups")
 	}
 	routing, b := r.routing(&call.GetRouting{})
 	if b == nil && refusal == nil {

@@ -29,7 +29,7 @@ func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Des
 		out.Default()
 		out.Group = names[i]
 		c := &call.GetGroup{GroupRef: call.GroupRef{Group: names[i]}, Members: true}
-		switch g, err := submit[*call.GroupDescription](r.ctx, r, c, 0); {
+		switch g, err := r.getGroup(c, call.GroupClassic); {
 		case err == nil:
 			out.State, out.ProtocolType = g.State.String(), g.ProtocolType
 			for _, m := range g.Members {
@@ -54,6 +54,15 @@ func (r *request) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Des
 	})
 }
 
+// getGroup reports a group of another type as missing, which makes admin clients try that type's request.
+func (r *request) getGroup(c *call.GetGroup, wanted call.GroupType) (*call.GroupDescription, *model.Error) {
+	g, err := submit[*call.GroupDescription](r.ctx, r, c, 0)
+	if err == nil && g.Type != wanted {
+		return nil, model.Errorf(model.NotFound, "group %q is not a %s group", c.Group, wanted)
+	}
+	return g, err
+}
+
 // listGroups returns the groups for which findCoordinator names this node, because clients ask every broker.
 // It includes those of brokers with the same address, which a client may never reach.
 func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
@@ -72,9 +81,9 @@ func (r *request) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsR
 	}
 	for _, g := range list.Groups {
 		if b.coordinator(g.Name).Address == b.ByNode[routing.Self].Address &&
-			matches(req.StatesFilter, g.State.String()) && matches(req.TypesFilter, "classic") {
+			matches(req.StatesFilter, g.State.String()) && matches(req.TypesFilter, g.Type.String()) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType,
-				GroupState: g.State.String(), GroupType: "classic"})
+				GroupState: g.State.String(), GroupType: g.Type.String()})
 		}
 	}
 }

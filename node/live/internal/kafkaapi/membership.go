@@ -1,8 +1,6 @@
 package kafkaapi
 
 import (
-	"net"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -41,8 +39,8 @@ func (r *request) groupCode(err *model.Error) int16 { return r.code(kafka.GroupC
 func (r *request) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	c := call.JoinGroup{GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, 0), ClientID: r.clientID,
 		SessionTimeout: millis(req.SessionTimeoutMillis), RebalanceTimeout: millis(req.RebalanceTimeoutMillis),
-		ProtocolType: req.ProtocolType}
-	if c.Host, _, _ = net.SplitHostPort(r.conn.socket.RemoteAddr().String()); c.RebalanceTimeout <= 0 {
+		ProtocolType: req.ProtocolType, Host: r.clientHost()}
+	if c.RebalanceTimeout <= 0 {
 		c.RebalanceTimeout = c.SessionTimeout // version 0 has none
 	}
 	for _, p := range req.Protocols {

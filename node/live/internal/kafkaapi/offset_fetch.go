@@ -181,7 +181,7 @@ func (f *offsetFetcher) add(name string, id uuid, o call.GroupOffset, code kafka
 
 func (f *offsetFetcher) committedEpoch(o call.GroupOffset) int32 {
 	if f.keepsEpochs {
-		return kafka.FromCommitted(o.Epoch)
+		return kafka.EpochOfOffset(kafka.FromCommitted(o.Epoch), o.TopicID)
 	}
 	return f.offsetEpoch(o.TopicID)
 }

@@ -32,9 +32,12 @@ var maxAtVersion3 = map[kmsg.Key]int16{
 	kmsg.OffsetForLeaderEpoch: 4,
 }
 
-// advertisedFromVersion5 are left out while the cluster can roll back. franz-go chooses a group's protocol by the
-// versions that it remembers of any node, and falls back only after a refusal, which an older node cannot send.
-var advertisedFromVersion5 = []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat}
+// advertisedFrom has the APIs that are left out while the cluster can roll back to a release without them. franz-go
+// chooses a group's protocol by the versions that it remembers of any node, and falls back only after a refusal, which
+// an older node cannot send.
+var advertisedFrom = map[kmsg.Key]compat.Version{
+	kmsg.ConsumerGroupHeartbeat: compat.V5, kmsg.ShareGroupHeartbeat: compat.V5, kmsg.ConsumerGroupDescribe: compat.V6,
+}
 
 var errVersionsOutdated = errors.New("the cluster was upgraded since the client asked for the API versions")
 
@@ -68,7 +71,7 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 		return
 	}
 	version := r.server.clusterVersion(r.ctx)
-	r.conn.knowsOldVersions = version < compat.V4
+	r.conn.advertised = max(version, compat.V1)
 	resp.ApiKeys = advertise(r.server.apis, version)
 }
 
@@ -78,8 +81,8 @@ func advertise(apis map[kmsg.Key]api, version compat.Version) (keys []kmsg.ApiVe
 		switch {
 		case version < compat.V4:
 			highest, exists = maxAtVersion3[key]
-		case version < compat.V5:
-			exists = !slices.Contains(advertisedFromVersion5, key)
+		default:
+			exists = version >= advertisedFrom[key]
 		}
 		if exists {
 			keys = append(keys,
@@ -91,9 +94,10 @@ func advertise(apis map[kmsg.Key]api, version compat.Version) (keys []kmsg.ApiVe
 
 // renewVersions makes a client ask for the API versions again after an upgrade, as a restart of Kafka would. Clients
 // take no epoch from an old version of Metadata. Once franz-go has one from a new connection, it ignores the leaders
-// that it hears of on the old ones.
+// that it hears of on the old ones. An admin client without ConsumerGroupDescribe reports a converted group as dead.
 func (r *request) renewVersions(clusterVersion compat.Version) {
-	if r.conn.knowsOldVersions && clusterVersion >= compat.V4 {
+	wasAddedSince := func(added compat.Version) bool { return r.conn.advertised < added && added <= clusterVersion }
+	if r.conn.advertised != 0 && (wasAddedSince(compat.V4) || wasAddedSince(compat.V6)) {
 		r.closeAfter = &refusal{"upgraded", errVersionsOutdated}
 	}
 }

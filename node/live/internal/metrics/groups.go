@@ -79,7 +79,7 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 func reportMembers(to monitor.Sink, d *call.GroupDescription) {
 	to.Gauge("tapedeck_consumer_group_members", "Members of a consumer group.", "group")(float64(len(d.Members)), d.Name)
 	rebalancing := to.Gauge("tapedeck_consumer_group_rebalancing", "1 while a consumer group rebalances.", "group")
-	rebalancing(monitor.One(d.State == call.GroupPreparing || d.State == call.GroupCompleting), d.Name)
+	rebalancing(monitor.One(d.State.IsRebalancing()), d.Name)
 }
 
 func reportAlarm(to monitor.Sink, d *call.GroupDescription) {

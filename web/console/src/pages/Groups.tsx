@@ -9,7 +9,7 @@ import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded } from "../ui/status";
 import { PagedTable } from "../ui/table";
 
-const isRebalancing = ({ state }: ConsumerGroup) => state.endsWith("Rebalance");
+const isRebalancing = ({ state }: ConsumerGroup) => state !== "Stable" && state !== "Empty";
 
 /** Lag is unknown if a partition is unavailable, so it sorts first. */
 const lagOrder = ({ lag }: { lag?: bigint }) => (lag === undefined ? Number.MAX_VALUE : Number(lag));

@@ -157,7 +157,7 @@ kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the 
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build build-releases ## run twelve Kafka clients under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
+kafka-matrix: build build-releases ## run twelve Kafka clients, three in both group protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
 		-matrix-seeds $(or $(MATRIX_SEEDS),1..12) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)

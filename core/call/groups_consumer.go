@@ -138,7 +138,7 @@ type ConsumerDetails struct {
 	Epoch            int32
 	Rack, Pattern    string
 	Topics           []string
-	Assigned, Target []TopicPartitions // by topic ID
+	Assigned, Target []TopicPartitions // by topic ID; as in Kafka, Assigned includes what is being revoked
 }
 
 // TopicPartitions lists partitions of one topic.

@@ -84,11 +84,7 @@ func (g *consumerGroup) byTopic(partitions []call.PartitionID) (topics []call.To
 
 // encodeHeld returns all that a member may be reading, as a classic assignment.
 func (g *consumerGroup) encodeHeld(c *consumerState) []byte {
-	held := make([]call.PartitionID, len(c.Held))
-	for i, h := range c.Held {
-		held[i] = h.PartitionID
-	}
-	return encodeAssignment(g.byTopic(held))
+	return encodeAssignment(g.byTopic(c.Partitions()))
 }
 
 func (g *consumerGroup) describeConsumers() (out []call.ConsumerDetails) {
@@ -96,7 +92,7 @@ func (g *consumerGroup) describeConsumers() (out []call.ConsumerDetails) {
 		c := m.consumer
 		details := call.ConsumerDetails{Type: call.GroupConsumer, Epoch: c.Epoch, Rack: c.rack,
 			Pattern: c.subscription.Pattern, Topics: c.subscription.Topics,
-			Assigned: g.byTopic(c.Assigned()), Target: g.byTopic(c.Target)}
+			Assigned: g.byTopic(c.Partitions()), Target: g.byTopic(c.Target)}
 		if m.isClassic() {
 			details.Type = call.GroupClassic
 		}

@@ -60,7 +60,8 @@ func (g *consumerGroup) mustRejoin(m *member) bool {
 	if !g.isReconciling(m) {
 		return false
 	}
-	return c.Epoch != g.assignmentEpoch || c.IsRevoking() || len(c.Available(g.holders(m))) > 0
+	// As in Kafka, it waits until all that it lacks is free, because an eager member pauses for each join.
+	return c.Epoch != g.assignmentEpoch || c.IsRevoking() || len(c.Held)+len(c.Available(g.holders(m))) == len(c.Target)
 }
 
 // mixedResponse returns the response to a classic join or sync in a group of the consumer type. Neither waits.

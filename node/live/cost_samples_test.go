@@ -190,8 +190,11 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 		kmsg.ListGroups:     &kmsg.ListGroupsRequest{},
 		kmsg.DeleteGroups:   &kmsg.DeleteGroupsRequest{Groups: []string{"x"}},
 
-		kmsg.ConsumerGroupHeartbeat: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g"},
-		kmsg.ShareGroupHeartbeat:    &kmsg.ShareGroupHeartbeatRequest{GroupID: "g"},
+		kmsg.ConsumerGroupHeartbeat: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: 1,
+			SubscribedTopicNames: []string{"t"},
+			Topics:               []kmsg.ConsumerGroupHeartbeatRequestTopic{{Partitions: []int32{0}}}},
+		kmsg.ConsumerGroupDescribe: &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}},
+		kmsg.ShareGroupHeartbeat:   &kmsg.ShareGroupHeartbeatRequest{GroupID: "g"},
 
 		kmsg.CreateTopics: &kmsg.CreateTopicsRequest{ValidateOnly: true,
 			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}}},

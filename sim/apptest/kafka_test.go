@@ -76,3 +76,19 @@ func TestKafkaClientsSeeTheResetOfAnIsolatedNode(t *testing.T) {
 		}
 	})
 }
+
+// kafka-go's DialLeader sends nothing, or only ApiVersions, until the first write.
+func TestAKafkaClientThatNeedsNoLoginMayIdle(t *testing.T) {
+	apptest.Run(t, apptest.Options{Nodes: 1, Kafka: true}, func(t *testing.T, c *apptest.Cluster) {
+		cfg := c.ClientConfig()
+		must(c.Client().CreateTopic(c.Context(), &tapedeckv1.CreateTopicRequest{Name: "t"}))
+		conn := kafkatest.Conn{Conn: must(cfg.Dial(c.Context(), "tcp", apptest.KafkaBrokers(cfg)[0]))}
+		defer func() { _ = conn.Close() }()
+		for _, req := range []kmsg.Request{&kmsg.ApiVersionsRequest{}, kafkatest.Produce("t", 0, kafkatest.Plain("a"))} {
+			time.Sleep(35 * time.Second)
+			if _, err := conn.Call(req); err != nil {
+				t.Fatalf("%T: %v", req, err)
+			}
+		}
+	})
+}

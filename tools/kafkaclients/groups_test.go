@@ -176,8 +176,6 @@ func TestIntegrationFranzGoUnsupportedFeatures(t *testing.T) {
 	if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		t.Errorf("a transactional producer got %v", err)
 	}
-	// franz-go falls back from KIP-848 to the classic protocol.
-	c.expect(c.franz(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ServerSideBalancer()), 1, "v")
 	err = c.franz(kgo.ShareGroup("s"), kgo.ConsumeTopics("t")).PollFetches(ctx).Err()
 	if !errors.Is(err, kerr.UnsupportedVersion) {
 		t.Errorf("a member of a share group got %v", err)

@@ -39,6 +39,9 @@ var (
 // needHandshake0 are the clients that cannot log in at the releases 97a0b851 and 1a0b49ac.
 var needHandshake0 = []string{"kafka-python-2.0", "sarama-1.38"}
 
+// needVersion6 are the clients that cannot fall back to the classic group protocol.
+var needVersion6 = []string{"java-848", "confluent-848"}
+
 // matrix is a build of the command matrix and its clients.
 type matrix struct {
 	dir string
@@ -122,11 +125,12 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			name += "-secured"
 			args = append(args, "-secured")
 		}
-		loginFails := func(client string) bool {
+		cannotStart := func(client string) bool {
 			startsAtRelease := fault == "upgrade" || fault == "rollback"
-			return isSecured && startsAtRelease && slices.Contains(needHandshake0, client)
+			loginFails := isSecured && slices.Contains(needHandshake0, client)
+			return startsAtRelease && (loginFails || slices.Contains(needVersion6, client))
 		}
-		if able := slices.DeleteFunc(slices.Clone(clients), loginFails); len(able) > 0 {
+		if able := slices.DeleteFunc(slices.Clone(clients), cannotStart); len(able) > 0 {
 			runs[name] = append(args, able...)
 		}
 	}

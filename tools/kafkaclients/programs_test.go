@@ -100,7 +100,8 @@ func TestIntegrationJavaGroups(t *testing.T) {
 	groups := func(args string) string { // with single spaces between the columns
 		return strings.Join(strings.Fields(c.java("", "consumer.group.ConsumerGroupCommand", args)), " ")
 	}
-	got := c.java("", "consumer.ConsoleConsumer", "--topic t --group g --from-beginning --max-messages 6")
+	got := c.java("", "consumer.ConsoleConsumer",
+		"--include t.* --group g --from-beginning --max-messages 6 --command-property group.protocol=consumer")
 	if sorted := slices.Sorted(strings.FieldsSeq(got)); fmt.Sprint(sorted) != "[a a b b c c]" {
 		t.Errorf("the console consumer printed %q", got)
 	}
@@ -129,8 +130,6 @@ func TestIntegrationJavaUnsupportedFeatures(t *testing.T) {
 	for want, args := range map[string][]string{
 		"unclean.leader.election.enable=true is not supported": c.javaArgs("TopicCommand",
 			"--create --topic c --config unclean.leader.election.enable=true"),
-		"does not support the new CONSUMER group protocol": c.javaArgs("consumer.ConsoleConsumer",
-			"--topic t --command-property group.protocol=consumer"),
 		// This client logs a fatal error at once, but a poll in progress lasts until its timeout.
 		"does not support the share group protocol": c.javaArgs("consumer.ConsoleShareConsumer",
 			"--topic t --timeout-ms 5000"),

@@ -49,8 +49,8 @@ func TestIntegrationFranzGoSuite(t *testing.T) {
 	if !*full {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000
 		skipped := append(slices.Collect(maps.Keys(franzGoFailures)), "TestClient_Produce")
-		// TestGroupETL's variants for KIP-848 fall back to the classic protocol, and so repeat the others.
-		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$|^TestGroupETL$/./^848$")
+		// One of TestGroupETL's variants for KIP-848 stands for the three.
+		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$|^TestGroupETL$/^range$/^848$|^TestGroupETL$/./^848$/.")
 	}
 	runSuite(t, env, franzGoFailures, args)
 }

@@ -66,6 +66,14 @@ func (m *Member) Assigned() (assigned []call.PartitionID) {
 	return assigned
 }
 
+// Partitions returns all that the member holds.
+func (m *Member) Partitions() (held []call.PartitionID) {
+	for _, h := range m.Held {
+		held = append(held, h.PartitionID)
+	}
+	return held
+}
+
 // IsRevoking reports whether the member has yet to confirm a revocation.
 func (m *Member) IsRevoking() bool {
 	return slices.ContainsFunc(m.Held, func(h Holding) bool { return h.Revoking })
@@ -132,6 +140,9 @@ func (m *Member) Available(others []*Member) []call.PartitionID {
 func (m *Member) Suspend() {
 	m.Epoch, m.Previous = call.StaticLeaveEpoch, call.JoinEpoch
 	m.Held = slices.DeleteFunc(slices.Clone(m.Held), func(h Holding) bool { return h.Revoking })
+	for i := range m.Held {
+		m.Held[i].Since = call.JoinEpoch // as in Kafka
+	}
 }
 
 // Code implements wire.Coder.

@@ -14,3 +14,9 @@ func Commit(group, topic string, partition int32, offset int64) *kmsg.OffsetComm
 		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic,
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset}}}}}
 }
+
+// ConsumerJoin returns the first heartbeat of a member with group.protocol=consumer.
+func ConsumerJoin(group, member string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
+	return &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: group, MemberID: member, RebalanceTimeoutMillis: 60_000,
+		SubscribedTopicNames: topics, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+}

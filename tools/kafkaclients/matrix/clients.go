@@ -60,7 +60,8 @@ var (
 		defaultProducer: atLeastOnce, idempotentProducer: exactlyOnce, serialProducer: inOrder}
 )
 
-// promises has the producers of each client. A name without a version stands for the newest one.
+// promises has the producers of each client. A name without a version stands for the newest one. With the
+// suffix -848, its consumers have group.protocol=consumer.
 var promises = map[string]map[string]promise{
 	"java":           idempotentByDefault,
 	"java-3.6":       idempotentByDefault,
@@ -71,6 +72,9 @@ var promises = map[string]map[string]promise{
 	// It has no idempotence, and by default never retries.
 	"kafka-python-2.0": {defaultProducer: atLeastOnce.leaderOnly(), serialProducer: inOrder.leaderOnly()},
 	"franz-go":         idempotentByDefault,
+	"java-848":         idempotentByDefault,
+	"confluent-848":    librdkafkaPromises,
+	"franz-go-848":     idempotentByDefault,
 	"kafkajs": {defaultProducer: atLeastOnce.fewRetries(), idempotentProducer: exactlyOnce.fewRetries(),
 		serialProducer: inOrder.fewRetries()},
 	"sarama": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,6 +39,10 @@ func (franzDriver) consume(role string) error {
 	if role == staticMember {
 		options = append(options, kgo.InstanceID(role), kgo.SessionTimeout(staticSessionTimeout))
 	}
+	if os.Getenv("MATRIX_GROUP_PROTOCOL") == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
+		options = append(options, checkOwners(role)...)
+	}
 	client, err := connectFranz(options...)
 	if err != nil {
 		return err
@@ -55,4 +60,30 @@ func (franzDriver) consume(role string) error {
 		}
 		fetches.EachRecord(func(r *kgo.Record) { printRead(role, r.Topic, r.Partition, r.Offset, r.Value) })
 	}
+}
+
+// franzOwners has the client that was last given each partition of a group.
+var franzOwners sync.Map
+
+// checkOwners reports a partition that was given to another member before its owner was asked to revoke it.
+// A member that has lost its partitions was removed, so the coordinator did not have to wait for it.
+func checkOwners(role string) []kgo.Opt {
+	type callback = func(context.Context, *kgo.Client, map[string][]int32)
+	forEach := func(f func(member *kgo.Client, partition string)) callback {
+		return func(_ context.Context, member *kgo.Client, topics map[string][]int32) {
+			for topic, partitions := range topics {
+				for _, p := range partitions {
+					f(member, fmt.Sprint(groupOf(role), "/", topic, "/", p))
+				}
+			}
+		}
+	}
+	assigned := func(member *kgo.Client, partition string) { franzOwners.Store(partition, member) }
+	revoked := func(member *kgo.Client, partition string) {
+		if owner, known := franzOwners.Load(partition); known && owner != member {
+			fmt.Println("fatal", role, "two owners of", partition)
+		}
+	}
+	return []kgo.Opt{kgo.OnPartitionsAssigned(forEach(assigned)), kgo.OnPartitionsRevoked(forEach(revoked)),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) {})}
 }

@@ -10,6 +10,8 @@
 // The clients of a run share the cluster. The variable MATRIX_PREFIX precedes the names of a driver's groups and of
 // its topic "matrix". If MATRIX_TOKEN is set, the driver sends it over TLS, and trusts the file MATRIX_CA.
 // If MATRIX_WORKAROUNDS is "off", the driver does without the advice of docs/guides/kafka.md.
+// If MATRIX_GROUP_PROTOCOL is "consumer", its consumers use that protocol, whose sessions last 45 s. A member then also
+// gives up if it is asked to revoke a partition that another member of the process has been given meanwhile.
 //
 // A driver runs the roles that MATRIX_ROLES lists, and one more for each line of standard input. Each role has a
 // client of its own:

@@ -27,8 +27,12 @@ var differences = []difference{
 	{subject: "Transactions", diverges: true, explains: func(m mismatch) bool {
 		return m.sent(`TransactionID:|TransactionalID:|CoordinatorType:1|Attributes:(1[6-9]|2\d|3\d)\b`)
 	}},
-	{subject: "`group.protocol=consumer`", explains: func(m mismatch) bool {
+	{subject: "Share groups", explains: func(m mismatch) bool {
 		return m.at(`^ApiVersions\.(ApiKeys|SupportedFeatures|FinalizedFeatures.*)$`) || m.sent(`CoordinatorType:2`)
+	}},
+	// librdkafka would commit nothing after a higher one; see kafka.EpochOfOffset.
+	{subject: "Leader epochs of offsets", explains: func(m mismatch) bool {
+		return m.at(`^OffsetFetch.*\.LeaderEpoch$`) && m.theirs == 1
 	}},
 	// Released clients use them.
 	{subject: "Old versions", explains: func(m mismatch) bool { return m.at(`^ApiVersions\.ApiKeys\.MinVersion`) }},

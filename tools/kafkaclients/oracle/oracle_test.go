@@ -31,12 +31,15 @@ var (
 const (
 	sampleSequences = 100
 	workers         = 10 // they mostly wait for the brokers
+	// sequencesPerConsumerSequence sets the number of further sequences, which use the consumer protocol.
+	sequencesPerConsumerSequence = 20
 )
 
 // kafkaSettings turn off what Kafka does in the background, and make it clean up after a sequence at once.
 var kafkaSettings = []string{"auto.create.topics.enable=false", "log.retention.check.interval.ms=2000000000",
 	"log.cleaner.backoff.ms=2000000000", "log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0",
-	"log.index.size.max.bytes=4096", "controller.quorum.append.linger.ms=0"}
+	"log.index.size.max.bytes=4096", "controller.quorum.append.linger.ms=0",
+	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"}
 
 // pair is the two brokers, and what the sequences have found out about them.
 type pair struct {
@@ -77,7 +80,8 @@ func TestIntegrationOracle(t *testing.T) {
 	if flag.Lookup("rapid.seed").Value.String() == "0" {
 		_ = flag.Set("rapid.seed", strconv.FormatUint(seed, 10))
 	}
-	t.Logf("-rapid.seed %s", flag.Lookup("rapid.seed").Value)
+	seedText := flag.Lookup("rapid.seed").Value.String()
+	t.Logf("-rapid.seed %s", seedText)
 	_ = flag.Set("rapid.checks", strconv.Itoa((count+parallel-1)/parallel))
 	_ = flag.Set("rapid.nofailfile", "true")
 	run := rand.Uint32() // so that a Kafka that was used before has no names in common
@@ -94,6 +98,7 @@ func TestIntegrationOracle(t *testing.T) {
 		})
 	}
 	running.Wait()
+	p.compareConsumers(t, max(1, count/sequencesPerConsumerSequence), must(strconv.ParseUint(seedText, 10, 64)))
 	p.report(t)
 }
 
@@ -154,7 +159,7 @@ func commonVersions(t *testing.T, p *pair) []kmsg.ApiVersionsResponseApiKey {
 			ours[i].MinVersion = 3 // both advertise the lower ones only for librdkafka
 		}
 	}
-	// Tapedeck only refuses these, as a Kafka does that has their protocols turned off. The test's Kafka has them.
+	// compareConsumers sends the first. Tapedeck only refuses the second, like a Kafka that has share groups turned off.
 	return slices.DeleteFunc(ours, func(api kmsg.ApiVersionsResponseApiKey) bool {
 		return api.ApiKey == kmsg.ConsumerGroupHeartbeat.Int16() || api.ApiKey == kmsg.ShareGroupHeartbeat.Int16()
 	})

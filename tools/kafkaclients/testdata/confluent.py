@@ -2,7 +2,15 @@
 
 import os
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    KafkaError,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
 CONFIG = {"bootstrap.servers": os.environ["BROKERS"], "enable.metrics.push": False}
@@ -36,10 +44,15 @@ assert consumer.get_watermark_offsets(TopicPartition(TOPIC, 1)) == (10, len(sent
 consumer.close()
 
 group = CONFIG | {"group.id": "g", "auto.offset.reset": "earliest"}
-for start in (10, 505):  # the second member starts at the offset that the first committed when it closed
-    member = Consumer(group)
-    member.subscribe([TOPIC])
-    assert [member.poll(60).offset() for _ in range(495)] == list(range(start, start + 495))
+# Each member starts at the offset that the previous one committed when it closed. An epoch above the records'
+# must not keep the first from committing.
+admin.alter_consumer_group_offsets(
+    [ConsumerGroupTopicPartitions("g", [TopicPartition(TOPIC, 1, 10, leader_epoch=1000)])]
+)["g"].result()
+for start, protocol, topic in ((10, "classic", TOPIC), (340, "consumer", "^Pyt.*"), (670, "classic", TOPIC)):
+    member = Consumer(group | {"group.protocol": protocol})
+    member.subscribe([topic])
+    assert [member.poll(60).offset() for _ in range(330)] == list(range(start, start + 330))
     [described] = admin.describe_consumer_groups(["g"])["g"].result().members
     assert len(described.assignment.topic_partitions) == 2
     member.close()
@@ -52,11 +65,6 @@ try:
 except KafkaException as e:
     assert e.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, e
 
-modern = Consumer(group | {"group.protocol": "consumer"})
-modern.subscribe([TOPIC])
-refusal = modern.poll(30)
-assert refusal is not None and refusal.error().code() == KafkaError._FATAL, refusal
-modern.close()
 try:
     sharing = ShareConsumer(CONFIG | {"group.id": "s"})
     sharing.subscribe([TOPIC])

@@ -74,6 +74,8 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 		{&kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{
 			{Topic: "t", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}}}}, "Offsets=[t/0@0] Delete=true"},
 		{&kmsg.LeaveGroupRequest{Group: "g", MemberID: "m"}, `action=LeaveGroup detail="Group=g Member=m`},
+		{&kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: -1},
+			`action=ConsumerHeartbeat detail="Group=g Member=m Generation=-1`},
 		{&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, `action=DeleteGroup detail="Group=g"`},
 	}
 	changing := map[int16]bool{}
@@ -92,7 +94,7 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 	unaudited := []kmsg.Key{kmsg.Produce, kmsg.InitProducerID, kmsg.Fetch, kmsg.ListOffsets, kmsg.FindCoordinator,
 		kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups,
 		kmsg.DescribeConfigs, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.OffsetForLeaderEpoch,
-		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs, kmsg.ConsumerGroupHeartbeat,
+		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs, kmsg.ConsumerGroupDescribe,
 		kmsg.ShareGroupHeartbeat}
 	c.grant("ann", "admin")
 	for key, rule := range kafkaRules {

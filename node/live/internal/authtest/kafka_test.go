@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect/v2"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,8 +57,11 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.ListGroups:     {anyPrincipal, &kmsg.ListGroupsRequest{}, 0},
 	kmsg.DeleteGroups:   {"manage", &kmsg.DeleteGroupsRequest{Groups: []string{"t"}}, kafka.GroupIDNotFound},
 
-	kmsg.ConsumerGroupHeartbeat: {anyPrincipal, &kmsg.ConsumerGroupHeartbeatRequest{}, kafka.UnsupportedVersion},
-	kmsg.ShareGroupHeartbeat:    {anyPrincipal, &kmsg.ShareGroupHeartbeatRequest{Version: 1}, kafka.UnsupportedVersion},
+	kmsg.ConsumerGroupHeartbeat: {"consume",
+		&kmsg.ConsumerGroupHeartbeatRequest{Group: "t", MemberID: "m", MemberEpoch: 1}, kafka.UnknownMemberID},
+	kmsg.ConsumerGroupDescribe: {"consume manage monitor", &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"t"}},
+		kafka.GroupIDNotFound},
+	kmsg.ShareGroupHeartbeat: {anyPrincipal, &kmsg.ShareGroupHeartbeatRequest{Version: 1}, kafka.UnsupportedVersion},
 
 	kmsg.CreateTopics: {"manage", &kmsg.CreateTopicsRequest{Version: 4, ValidateOnly: true,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},
@@ -169,6 +173,37 @@ func TestKafkaNeedsTLS(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	if _, err := conn.Login("PLAIN", adminToken); err == nil {
 		t.Error("a plaintext client got a response")
+	}
+}
+
+func TestASubscriptionRevealsNoHiddenTopic(t *testing.T) {
+	c := startKafka(t)
+	c.topics("secret")
+	alice := c.login(c.user("alice", "consume t", "consume group:g"))
+	got := firstCode(must(alice.Call(kafkatest.ConsumerJoin("g", "m", "secret"))))
+	if got != kafka.TopicAuthorizationFailed {
+		t.Errorf("a subscription by name got code %d", got)
+	}
+	join := kafkatest.ConsumerJoin("g", "m")
+	join.SubscribedTopicRegex = new("t|secret")
+	awaitTopics := func(want int) {
+		t.Helper()
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+			assigned := must(alice.Call(join)).(*kmsg.ConsumerGroupHeartbeatResponse).Assignment
+			if assigned != nil && len(assigned.Topics) == want {
+				return
+			}
+		}
+		t.Fatalf("the member never had %d topics", want)
+	}
+	awaitTopics(1)
+	c.grant("alice", "consume secret")
+	awaitTopics(2)
+	bob := c.login(c.user("bob", "consume t", "consume group:g"))
+	described := must(bob.Call(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}))
+	member := described.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].Members[0]
+	if len(member.Assignment.TopicPartitions) != 1 || len(member.TargetAssignment.TopicPartitions) != 1 {
+		t.Errorf("bob sees %+v", member)
 	}
 }
 

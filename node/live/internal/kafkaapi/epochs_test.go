@@ -60,11 +60,21 @@ func (c conn) committedEpoch() int32 {
 	return call[*kmsg.OffsetFetchResponse](c, req).Topics[0].Partitions[0].LeaderEpoch
 }
 
+// librdkafka commits no position whose epoch is below the committed one.
+func TestACommittedEpochIsNotAboveThatOfTheRecords(t *testing.T) {
+	c := start(t, 1)
+	first := c.describe("t").Partitions[0].LeaderEpoch
+	commit := kafkatest.Commit("g", "t", 0, 1)
+	commit.Topics[0].Partitions[0].LeaderEpoch = first + 3
+	must(c.Call(commit))
+	equal(t, "epoch", c.committedEpoch(), first)
+}
+
 func TestACommitKeepsItsEpoch(t *testing.T) {
 	c := start(t, 1)
 	old := c.describe("t").Partitions[0].LeaderEpoch
 	c.recreate()
-	for _, epoch := range []int32{kafka.NoEpoch, 0, 1000, old} {
+	for _, epoch := range []int32{kafka.NoEpoch, 0, old} {
 		commit := kafkatest.Commit("g", "t", 0, 1)
 		commit.Topics[0].Partitions[0].LeaderEpoch = epoch
 		must(c.Call(commit))

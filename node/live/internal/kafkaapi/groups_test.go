@@ -78,6 +78,35 @@ func TestGroupFromJoinToLag(t *testing.T) {
 	equal(t, "offsets in a new topic of the same name", c.dial("n2").offsets(name, 1), "-1/0 ")
 }
 
+func TestConsumerProtocolFromJoinToLag(t *testing.T) {
+	c := start(t, 1)
+	c.produce(kafkatest.Produce("t", 1, kafkatest.Plain("a", "b", "c")), 0, 0)
+	c.commitZero("g", "t", 2)
+	describe := &kmsg.ConsumerGroupDescribeRequest{Version: 1, Groups: []string{"g"}}
+	asClassic := call[*kmsg.ConsumerGroupDescribeResponse](c.conn, describe).Groups[0]
+	equal(t, "a classic group", kafka.Code(asClassic.ErrorCode), kafka.GroupIDNotFound)
+	heartbeat := kafkatest.ConsumerJoin("g", "m", "t")
+	eventually(t, "the member has its partitions", func() bool {
+		resp := call[*kmsg.ConsumerGroupHeartbeatResponse](c.conn, heartbeat)
+		heartbeat.MemberEpoch = resp.MemberEpoch
+		return resp.Assignment != nil && len(resp.Assignment.Topics) > 0
+	})
+	commit := kafkatest.Commit("g", "t", 1, 1)
+	commit.Version, commit.MemberID, commit.Generation = 9, "m", heartbeat.MemberEpoch
+	equal(t, "commit", call[*kmsg.OffsetCommitResponse](c.conn, commit).Topics[0].Partitions[0].ErrorCode, 0)
+
+	got := must(c.native.GetGroup(t.Context(), "g"))
+	g := got.GetGroup()
+	equal(t, "the group", fmt.Sprint(g.GetState(), " ", g.GetProtocol(), " ", g.GetLag()), "Stable uniform 2")
+	equal(t, "owner", got.GetPartitions()[2].GetMember(), "m")
+	member := call[*kmsg.ConsumerGroupDescribeResponse](c.conn, describe).Groups[0].Members[0]
+	equal(t, "assignment", fmt.Sprint(member.Assignment.TopicPartitions[0].Partitions), "[0 1 2]")
+	described := call[*kmsg.DescribeGroupsResponse](c.conn, &kmsg.DescribeGroupsRequest{Groups: []string{"g"}})
+	equal(t, "the classic description", described.Groups[0].State, "Dead")
+	listed := call[*kmsg.ListGroupsResponse](c.conn, &kmsg.ListGroupsRequest{Version: 5})
+	equal(t, "type", listed.Groups[0].GroupType, "consumer")
+}
+
 // commitZero commits offset 0 in the first partitions of a topic.
 func (c conn) commitZero(group, topic string, partitions int32) {
 	req := kafkatest.Commit(group, topic, 0, 0)

@@ -1,16 +1,21 @@
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Scanner;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -33,6 +38,9 @@ public final class Driver {
                   "request.timeout.ms", 3000),
           "static", Map.of("group.instance.id", "static", "session.timeout.ms", 10000));
   private static final CountDownLatch INPUT_ENDED = new CountDownLatch(1);
+  private static final boolean CONSUMER_PROTOCOL =
+      "consumer".equals(System.getenv("MATRIX_GROUP_PROTOCOL"));
+  private static final Map<String, OwnerCheck> OWNERS = new ConcurrentHashMap<>();
 
   private Driver() {}
 
@@ -92,17 +100,59 @@ public final class Driver {
     }
   }
 
-  private static void consume(String group, Map<String, Object> settings) {
+  private static void consume(String group, Map<String, Object> settings)
+      throws InterruptedException {
     settings.put("group.id", PREFIX + group);
+    if (CONSUMER_PROTOCOL) {
+      settings.put("group.protocol", "consumer");
+      settings.remove("session.timeout.ms");
+    }
+    while (true) {
+      try {
+        poll(group, settings);
+      } catch (KafkaException error) {
+        // A killed static member keeps its ID until its session ends. Java 3.6 lacks this class.
+        if (!error.getClass().getSimpleName().equals("UnreleasedInstanceIdException")) {
+          throw error;
+        }
+        Thread.sleep(2000);
+      }
+    }
+  }
+
+  private static void poll(String group, Map<String, Object> settings) {
     StringDeserializer text = new StringDeserializer();
     try (var consumer = new KafkaConsumer<>(settings, text, text)) {
-      consumer.subscribe(group.equals(ARCHIVE) ? List.of(ARCHIVE, TOPIC) : List.of(TOPIC));
+      List<String> topics = group.equals(ARCHIVE) ? List.of(ARCHIVE, TOPIC) : List.of(TOPIC);
+      consumer.subscribe(topics, new OwnerCheck(group));
       while (true) {
         for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
           String verb = r.topic().equals(ARCHIVE) ? "archived " : "read ";
           say(verb + group + " " + r.partition() + " " + r.offset() + " " + r.value());
         }
       }
+    }
+  }
+
+  /** Reports a partition that was given to another member before its owner had to revoke it. */
+  private record OwnerCheck(String group) implements ConsumerRebalanceListener {
+    @Override
+    public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
+      partitions.forEach(partition -> OWNERS.put(group + "/" + partition, this));
+    }
+
+    @Override
+    public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+      for (TopicPartition partition : partitions) {
+        if (CONSUMER_PROTOCOL && OWNERS.getOrDefault(group + "/" + partition, this) != this) {
+          say("fatal " + group + " two owners of " + partition);
+        }
+      }
+    }
+
+    @Override
+    public void onPartitionsLost(Collection<TopicPartition> partitions) {
+      // The member was removed, so the coordinator did not have to wait for it.
     }
   }
 

@@ -5,6 +5,7 @@ import logging
 import os
 import sys
 import threading
+import time
 from collections.abc import Iterator
 
 BROKERS = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
@@ -12,6 +13,7 @@ PREFIX = os.environ.get("MATRIX_PREFIX", "")
 INTERVAL_MS = int(os.environ.get("MATRIX_INTERVAL_MS", "100"))
 TOKEN = os.environ.get("MATRIX_TOKEN")
 USE_WORKAROUNDS = os.environ.get("MATRIX_WORKAROUNDS") != "off"
+CONSUMER_PROTOCOL = os.environ.get("MATRIX_GROUP_PROTOCOL") == "consumer"
 TOPIC = PREFIX + "matrix"
 ARCHIVE = "archive"
 PRODUCERS = {"default", "idempotent", "serial"}
@@ -21,6 +23,7 @@ SETTINGS = {
     "static": {"group.instance.id": "static", "session.timeout.ms": 10000},
 }
 input_ended = threading.Event()
+owners: dict[tuple[str, str, int], object] = {}  # the consumer that was last given each partition of a group
 
 
 def say(*words: object) -> None:
@@ -84,6 +87,21 @@ def confluent_produce(role: str) -> int:
     return number + 1
 
 
+def check_owners(role: str) -> dict[str, object]:
+    """Returns callbacks that report a partition that was given to another member before its owner had to revoke it."""
+
+    def assigned(consumer, partitions) -> None:
+        owners.update({(group_of(role), p.topic, p.partition): consumer for p in partitions})
+
+    def revoked(consumer, partitions) -> None:
+        for p in partitions:
+            if owners.get((group_of(role), p.topic, p.partition), consumer) is not consumer:
+                say("fatal", role, "two owners of", p.topic, p.partition)
+
+    # A member that has lost its partitions was removed, so the coordinator did not have to wait for it.
+    return {"on_assign": assigned, "on_revoke": revoked, "on_lost": lambda _consumer, _partitions: None}
+
+
 def confluent_consume(role: str) -> None:
     from confluent_kafka import Consumer, KafkaError, KafkaException
 
@@ -91,10 +109,22 @@ def confluent_consume(role: str) -> None:
     if USE_WORKAROUNDS:
         # If its first Metadata request is lost, librdkafka joins only after its next refresh: by default in 5 minutes.
         settings["topic.metadata.refresh.interval.ms"] = 30000
-    consumer = Consumer(settings)
-    consumer.subscribe(topics_of(role))
+    callbacks = {}
+    if CONSUMER_PROTOCOL:
+        settings["group.protocol"] = "consumer"
+        settings.pop("session.timeout.ms", None)
+        callbacks = check_owners(role)
+    consumer = None
     while True:
+        if consumer is None:
+            consumer = Consumer(settings)
+            consumer.subscribe(topics_of(role), **callbacks)
         message = consumer.poll()
+        if message.error() and "instance ID is still used" in message.error().str():
+            consumer.close()  # a killed static member keeps its ID until its session ends
+            consumer = None
+            time.sleep(2)
+            continue
         if USE_WORKAROUNDS and message.error() and message.error().code() == KafkaError._TRANSPORT:
             continue  # an OffsetFetch was lost, and the session timed out before its retry
         if message.error():

@@ -44,6 +44,7 @@ build_old_sarama() {
 case $action in
 build)
 	for client; do
+		client=${client%-848}
 		case $client in
 		java) build_java "$client" "$root/bench/peers/pom.xml" ;;
 		java-3.6) build_java "$client" "$here/java-3.6.xml" ;;
@@ -66,6 +67,10 @@ exec)
 	;;
 run) exec "$build/matrix" run "$@" ;;
 drive)
+	if [ "$1" != "${1%-848}" ]; then
+		export MATRIX_GROUP_PROTOCOL=consumer
+		set -- "${1%-848}"
+	fi
 	if select_python "$1"; then
 		exec sh "$here/../run.sh" python matrix/driver.py
 	fi

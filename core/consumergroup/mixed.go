@@ -150,7 +150,8 @@ func (g *consumerGroup) convertToConsumers(topics []namedTopic) *model.Error {
 	for i, held := range g.classicHoldings() {
 		m := *g.members[i]
 		m.assignment, m.joined = nil, false
-		m.consumer = &consumerState{Member: assignment.Member{Epoch: g.Generation, Held: held}, revision: noRevision + g.round}
+		m.consumer = &consumerState{revision: noRevision + g.round}
+		m.consumer.Epoch, m.consumer.Held = g.Generation, held
 		m.consumer.Target = m.consumer.Assigned()
 		m.consumer.subscription.Topics = slices.Compact(subscribedTopics(m.protocols[0].Data))
 		g.members[i] = &m

@@ -29,7 +29,7 @@ type progress struct {
 	round          uint64 // of the group, when it was last observed
 	rebalanceStart model.Mono
 	rebalancing    bool
-	awaited        string                             // the member that a group of the consumer type has waited for since rebalanceStart
+	awaited        string                             // since rebalanceStart, by a group of the consumer type
 	partitions     map[partitionID]*partitionProgress // a missing one has seen no consumer
 }
 

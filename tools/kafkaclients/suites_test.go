@@ -50,7 +50,8 @@ func TestIntegrationFranzGoSuite(t *testing.T) {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000
 		skipped := append(slices.Collect(maps.Keys(franzGoFailures)), "TestClient_Produce")
 		// One of TestGroupETL's variants for KIP-848 stands for the three.
-		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$|^TestGroupETL$/^range$/^848$|^TestGroupETL$/./^848$/.")
+		variants := "^TestGroupETL$/^range$/^848$|^TestGroupETL$/./^848$/^static$"
+		args = append(args, "-skip", "^("+strings.Join(skipped, "|")+")$|"+variants)
 	}
 	runSuite(t, env, franzGoFailures, args)
 }

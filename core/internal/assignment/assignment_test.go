@@ -132,6 +132,7 @@ func TestAPatternMatchesWholeNamesInSteps(t *testing.T) {
 
 func TestCostlyPatternsAreRefused(t *testing.T) {
 	for pattern, isValid := range map[string]bool{"": true, `orders\..*`: true, "(": false, "a(?=b)": false,
+		`\pL+`: true, strings.Repeat(`\PL`, maxUnicodeClasses+1): false, `(?i)[B-\x{1E942}]`: false, "[a-é]": false,
 		"(.*a){1000}(.*b){1000}": false, strings.Repeat("a", maxPatternSize+1): false} {
 		if err := CheckPattern(pattern); (err == nil) != isValid {
 			t.Errorf("%.30q: got %v", pattern, err)

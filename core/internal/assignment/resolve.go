@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,6 +18,8 @@ import (
 
 // maxPatternSize bounds a regular expression with its repetitions written out, and so the cost of matching a name.
 const maxPatternSize = 4096
+
+const maxUnicodeClasses = 16
 
 // Subscription is what a member asks to read.
 type Subscription struct {
@@ -46,6 +49,11 @@ func CheckPattern(pattern string) error {
 func measurePattern(pattern string) (size int, err error) {
 	if len(pattern) > maxPatternSize {
 		return 0, fmt.Errorf("it has more than %d bytes", maxPatternSize)
+	}
+	// The parser takes up to milliseconds for each large class, and topic names have only ASCII characters.
+	hasUnicode := strings.Contains(pattern, `\x{`) || strings.ContainsFunc(pattern, func(r rune) bool { return r > '~' })
+	if hasUnicode || strings.Count(strings.ToLower(pattern), `\p`) > maxUnicodeClasses {
+		return 0, fmt.Errorf("it must be ASCII, with at most %d Unicode classes", maxUnicodeClasses)
 	}
 	tree, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {

@@ -416,7 +416,7 @@ func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
 type ConsumerGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Empty, PreparingRebalance, CompletingRebalance or Stable.
+	// Empty, PreparingRebalance, CompletingRebalance, Stable, or with group.protocol=consumer Assigning or Reconciling.
 	State      string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Generation int32  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// "consumer" for consumers; empty if the group never had members.

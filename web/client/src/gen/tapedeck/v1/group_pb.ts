@@ -196,7 +196,7 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
   name: string;
 
   /**
-   * Empty, PreparingRebalance, CompletingRebalance or Stable.
+   * Empty, PreparingRebalance, CompletingRebalance, Stable, or with group.protocol=consumer Assigning or Reconciling.
    *
    * @generated from field: string state = 2;
    */

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/internal/owner"
+	"github.com/tapedeck/tapedeck/disk/internal/space"
 )
 
 // Files of generations that went are written over rather than removed and made
@@ -68,7 +69,7 @@ func (e *Engine) roomy() bool {
 	}
 	var st unix.Statfs_t
 	err := unix.Statfs(e.dir, &st)
-	return err != nil || uint64(st.Bavail)*uint64(st.Bsize) >= e.spareRoom
+	return err != nil || space.Free(&st) >= e.spareRoom
 }
 
 // reuse gives a spare file a new name, which must be free; false: there is none.

@@ -26,7 +26,7 @@ func freeBytes(dir string) int64 {
 	if unix.Statfs(dir, &st) != nil {
 		return 0
 	}
-	return int64(st.Bavail) * st.Bsize
+	return int64(st.Bavail) * st.Frsize
 }
 
 // fsIocShutdown is FS_IOC_SHUTDOWN, _IOR('X', 125, __u32), on amd64 and arm64.

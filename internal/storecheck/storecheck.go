@@ -20,6 +20,8 @@ const (
 	// A listing may be stale. It gets firstAttempts to show the new objects, and then laterAttempts each.
 	firstAttempts, laterAttempts = 20, 3
 	attemptInterval              = 250 * time.Millisecond
+	// keyWriteInterval is the time that some stores require between two writes of a key.
+	keyWriteInterval = time.Second
 )
 
 // names are written in this order, which differs from byte order and from its reverse.
@@ -51,7 +53,12 @@ func (c check) run() error {
 	if err == nil {
 		err = c.list()
 	}
-	if err := cmp.Or(err, c.remove()); err != nil {
+	removal := c.remove()
+	if err == nil && removal != nil && !errors.Is(removal, objectstore.ErrConfig) {
+		time.Sleep(keyWriteInterval) // a deletion can count as a write
+		removal = c.remove()
+	}
+	if err := cmp.Or(err, removal); err != nil {
 		return err
 	}
 	if s, ok := c.store.(interface{ Warning() string }); ok && s.Warning() != "" {

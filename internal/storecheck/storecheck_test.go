@@ -2,6 +2,7 @@ package storecheck
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -52,6 +53,32 @@ func TestListingsMayBeStaleButNotIncomplete(t *testing.T) {
 			if left, _ := store.Store.List("", "", 1); len(left) > 0 {
 				t.Errorf("%s: left %v", name, left)
 			}
+		}
+	})
+}
+
+// slowKeys refuses to delete an object within a second of the last write.
+type slowKeys struct {
+	objectstore.Store
+	written time.Time
+}
+
+func (s *slowKeys) Put(key string, body io.ReadSeeker, size int64) error {
+	s.written = time.Now()
+	return s.Store.Put(key, body, size)
+}
+
+func (s *slowKeys) Delete(key string) error {
+	if time.Since(s.written) < time.Second {
+		return errors.New("HTTP 429 (SlowDown)")
+	}
+	return s.Store.Delete(key)
+}
+
+func TestAStoreMayLimitTheWritesOfAKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if err := Run(&slowKeys{Store: simstore.New()}, quiet); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -61,6 +61,39 @@ func TestPutWithoutConditions(t *testing.T) {
 	expect(t, get(s), nil, "")
 }
 
+func TestPutWithoutConditionsAndStatus400(t *testing.T) {
+	bucket := new(s3mock.Bucket)
+	s := mock(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("If-None-Match") != "" {
+			s3mock.Fail(w, http.StatusBadRequest, "NotImplemented")
+			return
+		}
+		bucket.ServeHTTP(w, r)
+	})
+	put(t, s, "key", "key")
+	expect(t, get(s), nil, "")
+}
+
+// Each node tests the store by creating the cluster's marker again, and they can all do so in the same second.
+func TestALimitOnTheWritesOfAKeyIsNoOutage(t *testing.T) {
+	for code, status := range map[string]int{"SlowDown": http.StatusTooManyRequests,
+		"ServiceUnavailable": http.StatusTooManyRequests, "ConditionalRequestConflict": http.StatusConflict} {
+		bucket := new(s3mock.Bucket)
+		put(t, openMock(t, bucket, ""), "marker")
+		s := mock(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				s3mock.Fail(w, status, code)
+				return
+			}
+			bucket.ServeHTTP(w, r)
+		})
+		expect(t, s.Put("marker", strings.NewReader("x"), 1), objectstore.ErrExists, "")
+		if err := s.Put("new", strings.NewReader("x"), 1); err == nil || errors.Is(err, objectstore.ErrExists) {
+			t.Errorf("%s: a refused write of a new key returned %v", code, err)
+		}
+	}
+}
+
 func TestAnotherMissingFeatureKeepsTheCondition(t *testing.T) {
 	bucket, refusals := new(s3mock.Bucket), make(chan string, 2)
 	refusals <- "NotImplemented"

@@ -19,6 +19,19 @@ func misconfigured(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", objectstore.ErrConfig, fmt.Sprintf(format, args...))
 }
 
+// isNotImplemented reports whether the server lacks a feature of a request. Alibaba's says so with status 400.
+func isNotImplemented(err error) bool {
+	r := minio.ToErrorResponse(err)
+	return r.StatusCode == http.StatusNotImplemented || r.Code == "NotImplemented"
+}
+
+// isContended reports whether another write of the same key may have caused an error. Google and Cloudflare allow one
+// per second, and Amazon one conditional write at a time.
+func isContended(err error) bool {
+	r := minio.ToErrorResponse(err)
+	return r.StatusCode == http.StatusTooManyRequests || r.Code == "ConditionalRequestConflict"
+}
+
 // classify converts an error of minio-go. It drops the server's message, which can echo the
 // request's headers.
 func (s *Store) classify(err error) error {

@@ -104,7 +104,7 @@ func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
 		checksum := base64.StdEncoding.EncodeToString(sum.Sum(nil))
 		if !s.unconditional.Load() {
 			err := s.upload(ctx, key, body, size, checksum, true)
-			if minio.ToErrorResponse(err).StatusCode != http.StatusNotImplemented {
+			if !isNotImplemented(err) {
 				return err
 			}
 		}
@@ -130,6 +130,10 @@ func (s *Store) upload(ctx context.Context, key string, body io.ReadSeeker, size
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, reader, size, checksum, "", options)
 	if conditional && unreachable(err) != nil && !errors.Is(err, objectstore.ErrConfig) && s.exists(ctx, key) {
 		// A server that rejects an overwrite may close the connection before its response is read.
+		return objectstore.ErrExists
+	}
+	if isContended(err) && s.exists(ctx, key) {
+		// The server may limit the writes of a key before it tests the condition. All nodes write the cluster's marker.
 		return objectstore.ErrExists
 	}
 	return err

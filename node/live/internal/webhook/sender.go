@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -101,12 +102,20 @@ func (s *Sender) Send(ctx context.Context, m *push.Message) push.Outcome {
 	case ctx.Err() != nil:
 		return push.Outcome{Result: push.Unavailable, Error: "the worker stopped during the request"}
 	case !connected.Load():
-		return push.Outcome{Result: push.Unavailable, Error: "cannot connect: " + s.scrubber.clean(err.Error())}
+		return push.Outcome{Result: push.Unavailable, Error: s.describeConnectError(err)}
 	case limited.Err() != nil:
 		return push.Outcome{Result: push.Ambiguous, Error: fmt.Sprintf("no response within %v", s.cfg.Timeout)}
 	}
 	return push.Outcome{Result: push.Ambiguous, Broken: true,
 		Error: "no valid response: " + s.scrubber.clean(err.Error())}
+}
+
+func (s *Sender) describeConnectError(err error) string {
+	text := "cannot connect: " + s.scrubber.clean(err.Error())
+	if _, isUnknown := errors.AsType[x509.UnknownAuthorityError](err); isUnknown {
+		text += " (set SSL_CERT_FILE on every node for a private certificate authority)"
+	}
+	return text
 }
 
 func (s *Sender) request(m *push.Message) *http.Request {

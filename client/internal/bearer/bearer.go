@@ -19,6 +19,9 @@ import (
 // slowSource is how long a call of the source may delay other requests that have a token.
 const slowSource = time.Second
 
+// maxHeaderBytes is the nodes' limit on all headers. Beyond it, a node cannot say what is wrong with a token.
+const maxHeaderBytes = 32 << 10
+
 // Source returns a token.
 type Source func(context.Context) (string, error)
 
@@ -54,6 +57,9 @@ func (t *Token) set(token string) error {
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("the token is empty, or contains spaces or characters other than ASCII")
+	}
+	if len(token) > maxHeaderBytes {
+		return fmt.Errorf("the token has %d bytes, and nodes accept at most 16 KiB", len(token))
 	}
 	t.header.Store(new("Bearer " + token))
 	return nil

@@ -36,6 +36,8 @@ const (
 	defaultMaxLag = 30 * time.Second
 	// TokenPrefix starts the secret of every token in the policy. It also helps secret scanners.
 	TokenPrefix = "tdk_"
+	// jwtPrefix is the start of a JSON object in base64.
+	jwtPrefix = "eyJ"
 )
 
 // authenticator finds the caller of each request. The gateway decides what the caller may do.
@@ -219,6 +221,9 @@ func (a *authenticator) resolveToken(ctx context.Context, s *session, token stri
 		s.Caller, err = a.oidc.Verify(ctx, token, s.hash)
 		return err
 	}
+	if strings.HasPrefix(token, jwtPrefix) {
+		return a.refuseJWT()
+	}
 	if !strings.HasPrefix(token, TokenPrefix) {
 		return auth.InvalidToken()
 	}
@@ -234,6 +239,14 @@ func (a *authenticator) resolveToken(ctx context.Context, s *session, token stri
 		return auth.InvalidToken()
 	}
 	return nil
+}
+
+// refuseJWT explains a token that starts like a JWT, and that the OIDC verifier did not get.
+func (a *authenticator) refuseJWT() *model.Error {
+	if a.oidc == nil {
+		return model.Errorf(model.Unauthenticated, "the token is a JWT, but this node has no --oidc-issuer")
+	}
+	return model.Errorf(model.Unauthenticated, "the OIDC token is incomplete or encrypted; it must be a signed JWT")
 }
 
 // WallNow returns the system time.

@@ -83,11 +83,25 @@ func (i *issuer) getKeys(ctx context.Context, address string) (keys []jose.JSONW
 	}
 	for _, text := range set.Keys {
 		var key jose.JSONWebKey
-		if key.UnmarshalJSON(text) == nil && key.IsPublic() && key.Use != "enc" {
+		if key.UnmarshalJSON(withoutCertificates(text)) == nil && key.IsPublic() && key.Use != "enc" {
 			keys = append(keys, key)
 		}
 	}
 	return keys, nil
+}
+
+// withoutCertificates removes the optional certificates from a key. Nodes do not use them, and Go cannot parse all that
+// issuers send, such as those with a negative serial number.
+func withoutCertificates(key json.RawMessage) json.RawMessage {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(key, &members) != nil {
+		return key
+	}
+	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
+		delete(members, name)
+	}
+	key, _ = json.Marshal(members) // they were just parsed
+	return key
 }
 
 // get decodes a JSON document.

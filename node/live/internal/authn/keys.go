@@ -18,7 +18,13 @@ const (
 	fetchTimeout  = 3 * time.Second
 )
 
-var errNoKey = errors.New("no key verifies the signature")
+// The reasons why no key verifies a token. Clients see them, so they quote nothing from it.
+var (
+	errMalformed  = errors.New("the OIDC token is not a signed JWT, or its header is invalid")
+	errAlgorithm  = errors.New("the OIDC token is not signed with RSA, ECDSA or EdDSA")
+	errUnknownKey = errors.New("the OIDC token's key is not among the issuer's keys, or has an unsupported form")
+	errSignature  = errors.New("the OIDC token has an invalid signature")
+)
 
 // algorithms returns the asymmetric signature algorithms.
 func algorithms[T ~string]() []T {
@@ -34,14 +40,16 @@ type keySet struct {
 
 func (s *keySet) verify(token *jose.JSONWebSignature) ([]byte, error) {
 	id := token.Signatures[0].Header.KeyID
+	failure := errUnknownKey
 	for i := range s.keys {
 		if key := &s.keys[i]; id == "" || key.KeyID == id {
 			if payload, err := token.Verify(key); err == nil {
 				return payload, nil
 			}
+			failure = errSignature
 		}
 	}
-	return nil, errNoKey
+	return nil, failure
 }
 
 // keyCache holds an issuer's last valid keys. It is safe for concurrent use.
@@ -68,6 +76,7 @@ type signatureCheck struct {
 	cache       *keyCache
 	signer      *keySet // that verified the token
 	unavailable bool    // the token's key may be one that this node could not get
+	failure     error   // why the keys did not verify it; nil if the token could not be parsed
 }
 
 // VerifySignature implements oidc.KeySet.
@@ -90,10 +99,20 @@ func (c *signatureCheck) VerifySignature(ctx context.Context, text string) ([]by
 	}
 	set := c.cache.current.Load()
 	payload, err := set.verify(token)
+	c.failure = err
 	if c.unavailable = err != nil && set.failed; err == nil {
 		c.signer = set
 	}
 	return payload, err
+}
+
+// parseFailure explains a token that was refused before any key was tried.
+func parseFailure(token string) error {
+	_, err := jose.ParseSignedCompact(token, algorithms[jose.SignatureAlgorithm]())
+	if _, isAlgorithm := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); isAlgorithm {
+		return errAlgorithm
+	}
+	return errMalformed
 }
 
 // refresh starts an attempt unless one is running, and returns a channel that is closed at its end.

@@ -85,7 +85,8 @@ func (o *OIDC) CheckFetching() (failing bool) {
 // caller of Verify must check Expires.
 func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.Caller, *model.Error) {
 	if len(token) > maxTokenBytes {
-		return auth.Caller{}, auth.InvalidToken()
+		return auth.Caller{}, model.Errorf(model.Unauthenticated, "the OIDC token has %d bytes, and at most %d are "+
+			"allowed; have the issuer send fewer groups or claims", len(token), maxTokenBytes)
 	}
 	o.mu.Lock()
 	known := o.knownTokens[hash]
@@ -97,7 +98,7 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 	config := &oidc.Config{ClientID: o.cfg.Audience, SupportedSigningAlgs: algorithms[string]()}
 	parsed, err := oidc.NewVerifier(o.cfg.Issuer, check, config).Verify(ctx, token)
 	if err != nil {
-		return auth.Caller{}, o.refusal(check, err)
+		return auth.Caller{}, o.refusal(token, check, err)
 	}
 	caller, err := o.callerOf(parsed)
 	if err != nil {
@@ -113,13 +114,13 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 }
 
 // refusal replaces the library's error, which quotes parts of the token.
-func (o *OIDC) refusal(check *signatureCheck, err error) *model.Error {
+func (o *OIDC) refusal(token string, check *signatureCheck, err error) *model.Error {
 	switch _, expired := errors.AsType[*oidc.TokenExpiredError](err); {
 	case check.unavailable:
 		return &model.Error{Code: model.Unavailable, RetryAfter: time.Second,
-			Message: "this node cannot get the keys of the OIDC issuer"}
+			Message: "this node cannot get the keys of the OIDC issuer; its log has the cause"}
 	case check.signer == nil:
-		return model.Errorf(model.Unauthenticated, "the OIDC token has an invalid signature")
+		return model.Errorf(model.Unauthenticated, "%v", cmp.Or(check.failure, parseFailure(token)))
 	case expired:
 		return model.Errorf(model.Unauthenticated, "the token has expired")
 	}

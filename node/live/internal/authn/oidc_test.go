@@ -88,13 +88,21 @@ func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (f *fixture) expect(want model.Code, overrides claims) {
-	f.t.Helper()
+func (f *fixture) sign(overrides claims) string {
 	all := claims{"iss": f.URL, "aud": "tapedeck", "sub": "ann", "email": "ann@example.com", "exp": int64(1) << 32}
 	maps.Copy(all, overrides)
+	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
 	text, _ := json.Marshal(all)
-	token := oidctest.SignIDToken(f.key, "k", oidc.EdDSA, string(text))
-	_, err := f.oidc.Verify(f.t.Context(), token, auth.HashOf(token))
+	return oidctest.SignIDToken(f.key, "k", oidc.EdDSA, string(text))
+}
+
+func (f *fixture) verify(token string) (auth.Caller, *model.Error) {
+	return f.oidc.Verify(f.t.Context(), token, auth.HashOf(token))
+}
+
+func (f *fixture) expect(want model.Code, overrides claims) {
+	f.t.Helper()
+	_, err := f.verify(f.sign(overrides))
 	if err == nil && want != accepted || err != nil && err.Code != want {
 		f.t.Errorf("%v: got %v, want code %d", overrides, err, want)
 	}

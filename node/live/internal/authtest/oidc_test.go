@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -50,4 +51,16 @@ func TestOIDCEmailAndExpiry(t *testing.T) {
 	c.caller(0, c.issuer.sign(ann), "").expect(t, success, "Fetch", `{"topic":"t"}`)
 	ann["exp"] = time.Now().Unix() + 2
 	c.caller(0, c.issuer.sign(ann), "").expect(t, connect.CodeUnauthenticated, "Fetch", `{"topic":"t","wait":"50s"}`)
+}
+
+func TestARefusedJWTNamesTheCause(t *testing.T) {
+	c := start(t, 1, func(cfg *live.Config) { cfg.Auth.OIDCIssuer, cfg.Auth.OIDCAudience = "", "" })
+	_, err := c.client(client.Config{Token: c.issuer.sign(nil)}).WhoAmI(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "--oidc-issuer") {
+		t.Errorf("a node without OIDC: %v", err)
+	}
+	_, err = client.New(client.Config{Addresses: c.Addresses(), Token: strings.Repeat("x", 40<<10)})
+	if err == nil || !strings.Contains(err.Error(), "16 KiB") {
+		t.Errorf("a token above the limit on headers: %v", err)
+	}
 }

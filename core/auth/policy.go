@@ -56,6 +56,11 @@ type Caller struct {
 	// Builtin is a cluster-wide permission that comes from the node's configuration. The policy
 	// does not apply to such a caller, which therefore works without a metadata quorum.
 	Builtin Permission
+	// Groups are those in the caller's OIDC token. GroupsOmitted says that the issuer left them out, for their number.
+	Groups        Groups
+	GroupsOmitted bool
+	// Kafka is set for a request to the Kafka listener. No other request can use Kafka ACLs.
+	Kafka KafkaNeeds
 }
 
 // Policy is the tokens, rules and quotas of a cluster. The zero value allows nothing.
@@ -124,15 +129,26 @@ func (p Policy) CheckSuspension(c Caller) *model.Error {
 		"token file reviews them and runs tapedeck cluster recover --confirm-access", SuspendedText)
 }
 
-// RulesOf returns the rules that apply to a caller.
+// RulesOf returns the rules that apply to a caller's request.
 func (p Policy) RulesOf(c Caller) Rules {
+	return c.Kafka.narrow(p.rulesOf(c, c.Kafka != KafkaNeeds{}))
+}
+
+// StoredRulesOf lists the rules that a caller has for any request, as they were granted. Checks must use RulesOf.
+func (p Policy) StoredRulesOf(c Caller) []Rule { return p.rulesOf(c, true) }
+
+func (p Policy) rulesOf(c Caller, withEveryone bool) Rules {
 	if c.Builtin != 0 {
 		return Rules{{Principal: c.Principal, Permission: c.Builtin}}
 	}
 	if p.Suspended {
 		return nil
 	}
-	return p.grantedTo(c.Principal)
+	rules := p.appendGroupRules(p.grantedTo(c.Principal), c.Groups)
+	if withEveryone {
+		rules = append(rules, p.grantedTo(Everyone)...)
+	}
+	return rules
 }
 
 func (p Policy) grantedTo(principal string) Rules {

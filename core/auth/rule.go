@@ -24,6 +24,9 @@ const (
 
 // String returns the permission's name on the command line.
 func (p Permission) String() string {
+	if p.IsKafka() {
+		return p.kafkaName()
+	}
 	if p < Publish || p > Admin {
 		return "none"
 	}
@@ -50,9 +53,27 @@ func ValidatePrincipal(principal string) *model.Error {
 		return model.Invalid("principal", "has %d bytes; at most %d are allowed", len(principal), maxPrincipalBytes)
 	case !external:
 		return model.ValidateName("principal", principal)
+	case source+":" == OIDCGroupPrefix:
+		return model.Invalid("principal", "%q is a group, which can only have rules", principal)
 	case source+":" != CertificatePrefix && source+":" != OIDCPrefix,
-		name == "", !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl):
+		!isExternalName(name):
 		return model.Invalid("principal", "%q is not of the form NAME, cert:NAME or oidc:SUBJECT", principal)
+	}
+	return nil
+}
+
+func isExternalName(name string) bool {
+	return name != "" && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// validateGrantee is ValidatePrincipal for a rule, which can also name a group.
+func validateGrantee(principal string) *model.Error {
+	name, isGroup := strings.CutPrefix(principal, OIDCGroupPrefix)
+	if !isGroup || len(principal) > maxPrincipalBytes {
+		return ValidatePrincipal(principal)
+	}
+	if !isExternalName(name) {
+		return model.Invalid("principal", "%q is not of the form oidc-group:NAME", principal)
 	}
 	return nil
 }
@@ -62,7 +83,8 @@ type Rule struct {
 	Principal  string
 	Permission Permission
 	// Resource is "topic", which includes the topic's subscriptions, "topic/subscription", or
-	// "group:name". A final * makes it a prefix. It is empty for Monitor and Admin.
+	// "group:name". A final * makes it a prefix. It is empty for Monitor and Admin. A Kafka ACL has no
+	// subscription, and can have KafkaCluster or "transactional-id:name". Its * alone means all topics.
 	Resource string
 }
 
@@ -78,8 +100,12 @@ func compareRules(a, b Rule) int {
 
 // Validate checks each field and their combination.
 func (r Rule) Validate() *model.Error {
-	if err := ValidatePrincipal(r.Principal); err != nil {
+	isForEveryone := r.Principal == Everyone && r.Permission.IsKafka()
+	if err := validateGrantee(r.Principal); err != nil && !isForEveryone {
 		return err
+	}
+	if r.Permission.IsKafka() {
+		return validateKafkaResource(r.Resource)
 	}
 	switch r.Permission {
 	case Publish, Consume, Manage:
@@ -89,7 +115,7 @@ func (r Rule) Validate() *model.Error {
 		}
 		return nil
 	default:
-		return model.Invalid("permission", "must be publish, consume, manage, monitor or admin")
+		return model.Invalid("permission", "must be publish, consume, manage, monitor, admin or kafka-OPERATION")
 	}
 	pattern, isPrefix := strings.CutSuffix(r.Resource, "*")
 	names := strings.SplitN(pattern, "/", 2)
@@ -126,11 +152,15 @@ func (r Rule) validateGroup() *model.Error {
 func (r Rule) coversGroup(name string) bool {
 	pattern, isGroup := strings.CutPrefix(r.Resource, GroupPrefix)
 	prefix, isPrefix := strings.CutSuffix(pattern, "*")
-	return r.Resource == "*" || isGroup && (name == pattern || isPrefix && strings.HasPrefix(name, prefix))
+	coversAll := r.Resource == "*" && !r.Permission.IsKafka()
+	return coversAll || isGroup && (name == pattern || isPrefix && strings.HasPrefix(name, prefix))
 }
 
 func (r Rule) covers(resource string) bool {
 	if strings.HasPrefix(r.Resource, GroupPrefix) {
+		return false
+	}
+	if r.Permission.IsKafka() && strings.Contains(resource, "/") {
 		return false
 	}
 	if prefix, ok := strings.CutSuffix(r.Resource, "*"); ok {
@@ -143,17 +173,22 @@ func subscriptionOf(ref, topic string) bool {
 	return len(ref) > len(topic) && ref[len(topic)] == '/' && ref[:len(topic)] == topic
 }
 
-// Rules are the rules of one principal.
+// Rules are the rules that apply to one request; see Policy.RulesOf.
 type Rules []Rule
 
 // Allow reports whether the rules give a permission on a resource, which is empty for Monitor and Admin.
 func (rs Rules) Allow(p Permission, resource string) bool {
 	for _, r := range rs {
-		if r.Permission == Admin || r.Permission == p && r.covers(resource) {
+		if r.Permission == Admin || r.Permission.gives(p) && r.covers(resource) {
 			return true
 		}
 	}
 	return false
+}
+
+// AllowAny reports whether the rules give a permission on at least one resource.
+func (rs Rules) AllowAny(p Permission) bool {
+	return slices.ContainsFunc(rs, func(r Rule) bool { return r.Permission == Admin || r.Permission.gives(p) })
 }
 
 // ShowTopic reports whether the principal may know a topic's existence, settings and status.
@@ -179,11 +214,12 @@ func (rs Rules) ShowSubscription(ref string) bool {
 // AllowGroup is Allow for a consumer group.
 func (rs Rules) AllowGroup(p Permission, name string) bool {
 	return slices.ContainsFunc(rs, func(r Rule) bool {
-		return r.Permission == Admin || r.Permission == p && r.coversGroup(name)
+		return r.Permission == Admin || r.Permission.gives(p) && r.coversGroup(name)
 	})
 }
 
 // ShowGroup is ShowTopic for a consumer group.
 func (rs Rules) ShowGroup(name string) bool {
-	return rs.Allow(Monitor, "") || rs.AllowGroup(Consume, name) || rs.AllowGroup(Manage, name)
+	return rs.Allow(Monitor, "") || rs.AllowGroup(Consume, name) || rs.AllowGroup(Manage, name) ||
+		rs.AllowGroup(KafkaDescribe, name)
 }

@@ -45,6 +45,14 @@ func FeatureOf(req Request) compat.Feature {
 
 // featureOfValues lists the values that are newer than the field that holds them.
 func featureOfValues(req Request) compat.Feature {
+	if r, ok := req.(*ChangePolicy); ok {
+		switch {
+		case r.Rule.Permission.IsKafka():
+			return compat.Feature{Name: "a Kafka ACL", Since: compat.V6}
+		case strings.HasPrefix(r.Rule.Principal, auth.OIDCGroupPrefix):
+			return compat.Feature{Name: "a rule for an OIDC group", Since: compat.V6}
+		}
+	}
 	if r, ok := Unwrap(req).(*CreateSubscription); ok && r.Start.Kind == model.StartEventTime {
 		return compat.Feature{Name: "creating a subscription at an event time", Since: compat.V4}
 	}

@@ -120,6 +120,9 @@ type AuthConfig struct {
 	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
 	// OIDCTrustEmail accepts the claim "email" of a token that does not say whether it is verified.
 	OIDCTrustEmail bool
+	// OIDCGroupsClaim names the claim that lists a user's groups. Dots lead into nested objects.
+	// Without it, rules for groups have no effect.
+	OIDCGroupsClaim string
 }
 
 // objectStoreDescriptors covers the requests that a node sends to the object store at a time.

@@ -173,6 +173,8 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 			Topics: []kmsg.ListPartitionReassignmentsRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
 		kmsg.OffsetForLeaderEpoch: kafkatest.EpochEnd("t", 0),
 		kmsg.DescribeACLs:         kafkatest.AllACLs(),
+		kmsg.CreateACLs:           kafkatest.CreateACL("nobody", kmsg.ACLOperationRead, "t"),
+		kmsg.DeleteACLs:           kafkatest.DeleteACLs("nobody"),
 
 		kmsg.JoinGroup:    kafkatest.Join("joined"),
 		kmsg.SyncGroup:    &kmsg.SyncGroupRequest{Group: "g", MemberID: "m"},

@@ -40,25 +40,60 @@ const (
 	Permission_PERMISSION_MONITOR Permission = 4
 	// Everything.
 	Permission_PERMISSION_ADMIN Permission = 5
+	// This and the following values are the operations of Kafka's ACLs. They apply only on the Kafka
+	// listener, and need cluster version 6.
+	Permission_PERMISSION_KAFKA_ALL              Permission = 102
+	Permission_PERMISSION_KAFKA_READ             Permission = 103
+	Permission_PERMISSION_KAFKA_WRITE            Permission = 104
+	Permission_PERMISSION_KAFKA_CREATE           Permission = 105
+	Permission_PERMISSION_KAFKA_DELETE           Permission = 106
+	Permission_PERMISSION_KAFKA_ALTER            Permission = 107
+	Permission_PERMISSION_KAFKA_DESCRIBE         Permission = 108
+	Permission_PERMISSION_KAFKA_CLUSTER_ACTION   Permission = 109
+	Permission_PERMISSION_KAFKA_DESCRIBE_CONFIGS Permission = 110
+	Permission_PERMISSION_KAFKA_ALTER_CONFIGS    Permission = 111
+	Permission_PERMISSION_KAFKA_IDEMPOTENT_WRITE Permission = 112
 )
 
 // Enum value maps for Permission.
 var (
 	Permission_name = map[int32]string{
-		0: "PERMISSION_UNSPECIFIED",
-		1: "PERMISSION_PUBLISH",
-		2: "PERMISSION_CONSUME",
-		3: "PERMISSION_MANAGE",
-		4: "PERMISSION_MONITOR",
-		5: "PERMISSION_ADMIN",
+		0:   "PERMISSION_UNSPECIFIED",
+		1:   "PERMISSION_PUBLISH",
+		2:   "PERMISSION_CONSUME",
+		3:   "PERMISSION_MANAGE",
+		4:   "PERMISSION_MONITOR",
+		5:   "PERMISSION_ADMIN",
+		102: "PERMISSION_KAFKA_ALL",
+		103: "PERMISSION_KAFKA_READ",
+		104: "PERMISSION_KAFKA_WRITE",
+		105: "PERMISSION_KAFKA_CREATE",
+		106: "PERMISSION_KAFKA_DELETE",
+		107: "PERMISSION_KAFKA_ALTER",
+		108: "PERMISSION_KAFKA_DESCRIBE",
+		109: "PERMISSION_KAFKA_CLUSTER_ACTION",
+		110: "PERMISSION_KAFKA_DESCRIBE_CONFIGS",
+		111: "PERMISSION_KAFKA_ALTER_CONFIGS",
+		112: "PERMISSION_KAFKA_IDEMPOTENT_WRITE",
 	}
 	Permission_value = map[string]int32{
-		"PERMISSION_UNSPECIFIED": 0,
-		"PERMISSION_PUBLISH":     1,
-		"PERMISSION_CONSUME":     2,
-		"PERMISSION_MANAGE":      3,
-		"PERMISSION_MONITOR":     4,
-		"PERMISSION_ADMIN":       5,
+		"PERMISSION_UNSPECIFIED":            0,
+		"PERMISSION_PUBLISH":                1,
+		"PERMISSION_CONSUME":                2,
+		"PERMISSION_MANAGE":                 3,
+		"PERMISSION_MONITOR":                4,
+		"PERMISSION_ADMIN":                  5,
+		"PERMISSION_KAFKA_ALL":              102,
+		"PERMISSION_KAFKA_READ":             103,
+		"PERMISSION_KAFKA_WRITE":            104,
+		"PERMISSION_KAFKA_CREATE":           105,
+		"PERMISSION_KAFKA_DELETE":           106,
+		"PERMISSION_KAFKA_ALTER":            107,
+		"PERMISSION_KAFKA_DESCRIBE":         108,
+		"PERMISSION_KAFKA_CLUSTER_ACTION":   109,
+		"PERMISSION_KAFKA_DESCRIBE_CONFIGS": 110,
+		"PERMISSION_KAFKA_ALTER_CONFIGS":    111,
+		"PERMISSION_KAFKA_IDEMPOTENT_WRITE": 112,
 	}
 )
 
@@ -92,11 +127,13 @@ func (Permission) EnumDescriptor() ([]byte, []int) {
 // Rule gives a principal a permission.
 type Rule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// NAME for tokens, cert:NAME for client certificates, or oidc:SUBJECT.
+	// NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or from cluster version 6 on
+	// oidc-group:NAME. In a Kafka ACL, * is every principal.
 	Principal  string     `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	Permission Permission `protobuf:"varint,2,opt,name=permission,proto3,enum=tapedeck.v1.Permission" json:"permission,omitempty"`
 	// TOPIC, which includes its subscriptions, TOPIC/SUBSCRIPTION, or group:NAME for a Kafka
-	// consumer group. A final * makes it a prefix. Empty for monitor and admin.
+	// consumer group. A final * makes it a prefix. Empty for monitor and admin. A Kafka ACL has no
+	// subscription, and can have cluster:kafka-cluster or transactional-id:NAME. Its * alone means all topics.
 	Resource      string `protobuf:"bytes,3,opt,name=resource,proto3" json:"resource,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -353,10 +390,15 @@ type WhoAmIResponse struct {
 	Admin                 bool   `protobuf:"varint,3,opt,name=admin,proto3" json:"admin,omitempty"`
 	// When the caller's token expires, if it does.
 	ExpireTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
-	Rules      []*Rule                `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
-	Quota      *Quota                 `protobuf:"bytes,6,opt,name=quota,proto3" json:"quota,omitempty"`
+	// The caller's own rules, those of its groups, and the Kafka ACLs for every principal.
+	Rules []*Rule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	Quota *Quota  `protobuf:"bytes,6,opt,name=quota,proto3" json:"quota,omitempty"`
 	// Set if the caller used a token from CreateToken.
-	TokenId       string `protobuf:"bytes,7,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	TokenId string `protobuf:"bytes,7,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// The groups in the caller's OIDC token, as oidc-group:NAME.
+	Groups []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	// The issuer left the groups out of the token because there are too many, so their rules do not apply.
+	GroupsOmitted bool `protobuf:"varint,9,opt,name=groups_omitted,json=groupsOmitted,proto3" json:"groups_omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -438,6 +480,20 @@ func (x *WhoAmIResponse) GetTokenId() string {
 		return x.TokenId
 	}
 	return ""
+}
+
+func (x *WhoAmIResponse) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *WhoAmIResponse) GetGroupsOmitted() bool {
+	if x != nil {
+		return x.GroupsOmitted
+	}
+	return false
 }
 
 type CreateTokenRequest struct {
@@ -1246,7 +1302,7 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"\x18publish_bytes_per_second\x18\x02 \x01(\x04R\x15publishBytesPerSecond\x127\n" +
 	"\x18consume_bytes_per_second\x18\x03 \x01(\x04R\x15consumeBytesPerSecond\x12 \n" +
 	"\vconnections\x18\x04 \x01(\rR\vconnections\"\x0f\n" +
-	"\rWhoAmIRequest\"\xa6\x02\n" +
+	"\rWhoAmIRequest\"\xe5\x02\n" +
 	"\x0eWhoAmIResponse\x125\n" +
 	"\x16authentication_enabled\x18\x01 \x01(\bR\x15authenticationEnabled\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x14\n" +
@@ -1255,7 +1311,9 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"expireTime\x12'\n" +
 	"\x05rules\x18\x05 \x03(\v2\x11.tapedeck.v1.RuleR\x05rules\x12(\n" +
 	"\x05quota\x18\x06 \x01(\v2\x12.tapedeck.v1.QuotaR\x05quota\x12\x19\n" +
-	"\btoken_id\x18\a \x01(\tR\atokenId\"\x9e\x01\n" +
+	"\btoken_id\x18\a \x01(\tR\atokenId\x12\x16\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\x12%\n" +
+	"\x0egroups_omitted\x18\t \x01(\bR\rgroupsOmitted\"\x9e\x01\n" +
 	"\x12CreateTokenRequest\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12+\n" +
@@ -1289,7 +1347,7 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"\x13DeleteQuotaResponse\"\x13\n" +
 	"\x11ListQuotasRequest\"@\n" +
 	"\x12ListQuotasResponse\x12*\n" +
-	"\x06quotas\x18\x01 \x03(\v2\x12.tapedeck.v1.QuotaR\x06quotas*\x9d\x01\n" +
+	"\x06quotas\x18\x01 \x03(\v2\x12.tapedeck.v1.QuotaR\x06quotas*\xfa\x03\n" +
 	"\n" +
 	"Permission\x12\x1a\n" +
 	"\x16PERMISSION_UNSPECIFIED\x10\x00\x12\x16\n" +
@@ -1297,7 +1355,18 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"\x12PERMISSION_CONSUME\x10\x02\x12\x15\n" +
 	"\x11PERMISSION_MANAGE\x10\x03\x12\x16\n" +
 	"\x12PERMISSION_MONITOR\x10\x04\x12\x14\n" +
-	"\x10PERMISSION_ADMIN\x10\x052\xa1\b\n" +
+	"\x10PERMISSION_ADMIN\x10\x05\x12\x18\n" +
+	"\x14PERMISSION_KAFKA_ALL\x10f\x12\x19\n" +
+	"\x15PERMISSION_KAFKA_READ\x10g\x12\x1a\n" +
+	"\x16PERMISSION_KAFKA_WRITE\x10h\x12\x1b\n" +
+	"\x17PERMISSION_KAFKA_CREATE\x10i\x12\x1b\n" +
+	"\x17PERMISSION_KAFKA_DELETE\x10j\x12\x1a\n" +
+	"\x16PERMISSION_KAFKA_ALTER\x10k\x12\x1d\n" +
+	"\x19PERMISSION_KAFKA_DESCRIBE\x10l\x12#\n" +
+	"\x1fPERMISSION_KAFKA_CLUSTER_ACTION\x10m\x12%\n" +
+	"!PERMISSION_KAFKA_DESCRIBE_CONFIGS\x10n\x12\"\n" +
+	"\x1ePERMISSION_KAFKA_ALTER_CONFIGS\x10o\x12%\n" +
+	"!PERMISSION_KAFKA_IDEMPOTENT_WRITE\x10p2\xa1\b\n" +
 	"\vAuthService\x12U\n" +
 	"\x06WhoAmI\x12\x1a.tapedeck.v1.WhoAmIRequest\x1a\x1b.tapedeck.v1.WhoAmIResponse\"\x12\x82\xd3\xe4\x93\x02\f\x12\n" +
 	"/v1/whoami\x12g\n" +

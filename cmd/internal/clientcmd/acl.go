@@ -20,8 +20,8 @@ type aclCommands struct {
 
 type ruleArgs struct {
 	Flags
-	Principal   string `arg:"" help:"NAME for tokens, cert:NAME for client certificates, or oidc:SUBJECT."`
-	Permissions string `arg:"" help:"Comma-separated: publish, consume, manage; or for the cluster: monitor, admin."`
+	Principal   string `arg:"" help:"NAME for tokens, cert:NAME for certificates, oidc:SUBJECT or oidc-group:NAME."`
+	Permissions string `arg:"" help:"Comma-separated: publish, consume, manage, kafka-OPERATION; cluster: monitor, admin."`
 	Resource    string `arg:"" optional:"" help:"TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix."`
 }
 
@@ -30,7 +30,8 @@ func (a *ruleArgs) apply(ctx context.Context, std *cli.Stdio, verb string,
 	change func(*client.Client, context.Context, *tapedeckv1.Rule) error) error {
 	var rules []auth.Rule
 	for name := range strings.SplitSeq(a.Permissions, ",") {
-		number := tapedeckv1.Permission_value["PERMISSION_"+strings.ToUpper(strings.TrimSpace(name))]
+		name = strings.ReplaceAll(strings.TrimSpace(name), "-", "_")
+		number := tapedeckv1.Permission_value["PERMISSION_"+strings.ToUpper(name)]
 		rule := auth.Rule{Principal: a.Principal, Permission: auth.Permission(number), Resource: a.Resource}
 		if err := rule.Validate(); err != nil {
 			return err
@@ -82,7 +83,9 @@ func hiddenTopics(ctx context.Context, cl *client.Client) func(topic string) boo
 	me, _ := cl.WhoAmI(ctx) // fails on release 40f2275, which hides nothing
 	var rules auth.Rules
 	for _, r := range me.GetRules() {
-		rules = append(rules, auth.Rule{Permission: auth.Permission(r.GetPermission()), Resource: r.GetResource()})
+		if permission := auth.Permission(r.GetPermission()); !permission.IsKafka() {
+			rules = append(rules, auth.Rule{Permission: permission, Resource: r.GetResource()})
+		}
 	}
 	return func(topic string) bool {
 		return topic != "" && me.GetAuthenticationEnabled() && !rules.ShowTopic(topic)

@@ -3,6 +3,7 @@ package clientcmd
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -115,7 +116,12 @@ func (c *whoamiCmd) run(ctx context.Context, cl *client.Client, p *printer) erro
 		if !me.GetAuthenticationEnabled() {
 			return p.value(nil, "authentication is off; every request is allowed")
 		}
-		p.facts("principal", me.GetPrincipal(), "token", me.GetTokenId(), "expires", moment(me.GetExpireTime()))
+		groups := strings.Join(me.GetGroups(), ", ")
+		if me.GetGroupsOmitted() {
+			groups = "unknown: the issuer omits them from the token, because there are too many"
+		}
+		p.facts("principal", me.GetPrincipal(), "groups", groups, "token", me.GetTokenId(),
+			"expires", moment(me.GetExpireTime()))
 		if err := p.rules(me.GetRules()); err != nil || me.GetQuota() == nil {
 			return err
 		}

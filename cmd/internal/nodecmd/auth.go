@@ -24,6 +24,7 @@ type serverAuthFlags struct {
 	OIDCJWKSURL       string `name:"oidc-jwks-url" help:"The issuer's key set; replaces discovery." placeholder:"URL"`
 	OIDCJWKSTokenFile string `name:"oidc-jwks-token-file" help:"Bearer token for --oidc-jwks-url." placeholder:"FILE"`
 	OIDCTrustEmail    bool   `help:"Accept the email claim of tokens that do not say whether it is verified."`
+	OIDCGroupsClaim   string `help:"Claim that lists a user's groups, for rules of oidc-group:NAME." placeholder:"NAME"`
 }
 
 // authConfig returns nil if no authentication flag is set.

@@ -108,3 +108,36 @@ func TestLoweringAQuotaDoesNotExtendTheWait(t *testing.T) {
 		t.Errorf("got %#v, want a wait of one second", err)
 	}
 }
+
+func TestMeterForgetsOnlyIdlePrincipals(t *testing.T) {
+	var m Meter
+	quota := auth.Quota{PublishBytesPerSecond: 1}
+	large := &call.Publish{Messages: []batch.Message{{Payload: make([]byte, 1_000_000)}}}
+	_, _ = m.Admit("busy", quota, large, 0)
+	var now model.Mono
+	for i := range 1000 {
+		now = now.Add(time.Minute)
+		_, _ = m.Admit(fmt.Sprint("member", i), quota, &call.Publish{}, now)
+	}
+	if _, err := m.Admit("busy", quota, large, now); err == nil || len(m.buckets) > 30 {
+		t.Errorf("%d buckets remain, and the principal over its quota got %v", len(m.buckets), err)
+	}
+}
+
+func TestAnACLOnTheClusterChangesOnlyACLs(t *testing.T) {
+	c := catalog{policy: auth.Policy{Rules: []auth.Rule{
+		{Principal: "p", Permission: auth.KafkaAll, Resource: auth.KafkaCluster}}}}
+	caller := auth.Caller{Principal: "p", Kafka: auth.KafkaNeeds{Cluster: auth.KafkaAlter}}
+	acl := auth.Rule{Principal: "p", Permission: auth.KafkaRead, Resource: "t"}
+	native := auth.Rule{Principal: "p", Permission: auth.Consume, Resource: "t"}
+	for change, want := range map[auth.Change]bool{
+		{Op: auth.GrantPermission, Rule: acl}: true, {Op: auth.GrantPermission, Rule: native}: false,
+		{Op: auth.RevokePermission, Rule: acl}: true, {Op: auth.RevokePermission, Rule: native}: false,
+		{Op: auth.CreateToken, Rule: acl}: false,
+	} {
+		err := Check(c, caller, &call.Admin{Request: &call.ChangePolicy{Change: change}}, 0)
+		if (err == nil) != want {
+			t.Errorf("%+v: %v", change, err)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package authz
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -21,7 +20,11 @@ func Check(catalog model.Catalog, caller auth.Caller, c call.Client, now model.W
 	if err := policy.CheckSuspension(caller); err != nil {
 		return err
 	}
-	return checker{catalog, caller.Principal, policy.RulesOf(caller)}.call(c)
+	err := checker{catalog, caller.Principal, policy.RulesOf(caller)}.call(c)
+	if err != nil && caller.GroupsOmitted {
+		err.Message += "; its token has no groups, because the issuer omits them if there are too many"
+	}
+	return err
 }
 
 type checker struct {
@@ -34,6 +37,9 @@ type checker struct {
 func (k checker) call(c call.Client) *model.Error {
 	switch a := call.PropertiesOf(c).Access(); a.Rule {
 	case call.OnCluster:
+		if k.administersACLs(c) {
+			return nil
+		}
 		return k.needCluster(a.Permission)
 	case call.OnResource:
 		return k.need(a.Permission, a.Resource)
@@ -90,6 +96,8 @@ func (k checker) checkAccess(c *call.CheckAccess) *model.Error {
 	switch {
 	case c.Permission == 0:
 		return nil
+	case c.Permission.IsKafka():
+		return k.needOperation(c.Permission)
 	case c.Resource == "":
 		return k.needCluster(c.Permission)
 	}
@@ -124,7 +132,7 @@ func (k checker) openProducer(c *call.OpenProducerCall) *model.Error {
 	if c.Fence {
 		return k.need(auth.Publish, c.Topic)
 	}
-	if slices.ContainsFunc(k.rules, func(r auth.Rule) bool { return r.Permission == auth.Publish }) {
+	if k.rules.AllowAny(auth.Publish) {
 		return nil
 	}
 	return k.needCluster(auth.Publish)

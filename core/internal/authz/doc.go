@@ -2,7 +2,7 @@
 //
 // For each call.Authenticated, the gateway:
 //  1. calls Check with a recently confirmed catalog, and again while a read waits and before it responds;
-//  2. replaces the call by the result of ScopeMember;
+//  2. replaces the call by the result of OwnPush and ScopeMember;
 //  3. runs it if Meter.Admit allows;
 //  4. passes the outcome to Charge.Settle, and through FilterResult and FilterError.
 //

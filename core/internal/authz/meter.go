@@ -14,10 +14,16 @@ import (
 // maxRetryHint is short so that clients notice a raised quota.
 const maxRetryHint = 5 * time.Second
 
+// bucketIdleTime is longer than any request, whose Charge refers to its bucket.
+const bucketIdleTime = 10 * time.Minute
+
 // Meter enforces one node's byte quotas with a leaky bucket per principal and direction. A bucket
 // holds one second of its rate. A request is admitted unless the bucket is full, and may overfill
 // it, so a message that is larger than the rate still passes. The zero value is ready to use.
-type Meter struct{ buckets map[bucketKey]*bucket }
+type Meter struct {
+	buckets map[bucketKey]*bucket
+	pruneAt int // the number of buckets at which the idle ones are removed
+}
 
 type bucketKey struct {
 	principal string
@@ -73,6 +79,7 @@ func (m *Meter) Admit(principal string, q auth.Quota, c call.Client, now model.M
 	}
 	b := m.buckets[key]
 	if b == nil {
+		m.prune(now)
 		if b = (&bucket{rate: rate, drained: now}); m.buckets == nil {
 			m.buckets = map[bucketKey]*bucket{}
 		}
@@ -124,11 +131,16 @@ func (c Charge) Settle(result call.ClientResult, err *model.Error, now model.Mon
 	}
 }
 
-// Prune forgets principals without rules, which bounds the buckets by the size of the policy.
-func (m *Meter) Prune(policy auth.Policy) {
-	maps.DeleteFunc(m.buckets, func(k bucketKey, _ *bucket) bool {
-		return len(policy.RulesOf(auth.Caller{Principal: k.principal})) == 0
+// prune forgets the buckets that have long been empty. The policy cannot bound their number, because the members of
+// a group need no rules of their own.
+func (m *Meter) prune(now model.Mono) {
+	if len(m.buckets) < m.pruneAt {
+		return
+	}
+	maps.DeleteFunc(m.buckets, func(_ bucketKey, b *bucket) bool {
+		return now.Sub(b.drained) > b.timeFor(b.bytes)+bucketIdleTime
 	})
+	m.pruneAt = 2 * len(m.buckets)
 }
 
 func publishedBytes(c call.Client) (n uint64) {

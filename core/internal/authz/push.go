@@ -23,32 +23,42 @@ func (k checker) push(ref string, asked model.SubscriptionSettings) *model.Error
 	return err
 }
 
-// OwnPush returns the call with its caller as the principal of the push URL that it sets, if any.
-// It does not modify c.
-func OwnPush(caller auth.Caller, c call.Client) call.Client {
+// OwnPush returns the call with the principal of the push URL that it sets, if any. It does not modify c.
+func OwnPush(policy auth.Policy, caller auth.Caller, c call.Client) call.Client {
 	if caller.Builtin != 0 || !call.PushOf(c).URL.IsSet() {
 		return c
 	}
 	switch c := c.(type) {
 	case *call.CreateSubscriptionCall:
 		c = new(*c)
-		c.Settings.Push.Principal = caller.Principal
+		c.Settings.Push.Principal = pushPrincipal(policy, caller, c.Topic+"/"+c.Name)
 		return c
 	case *call.Admin:
-		return &call.Admin{Request: ownUpdate(caller.Principal, c.Request)}
+		return &call.Admin{Request: ownUpdate(policy, caller, c.Request)}
 	}
 	return c
 }
 
-func ownUpdate(principal string, req call.Request) call.Request {
+// pushPrincipal returns the caller, or its group if only that may consume the subscription. Delivery has no token
+// that could prove a membership.
+func pushPrincipal(policy auth.Policy, caller auth.Caller, ref string) string {
+	for _, r := range policy.RulesOf(caller) { // the caller's own come first
+		if (auth.Rules{r}).Allow(auth.Consume, ref) {
+			return r.Principal
+		}
+	}
+	return caller.Principal
+}
+
+func ownUpdate(policy auth.Policy, caller auth.Caller, req call.Request) call.Request {
 	switch r := req.(type) {
 	case *call.WithOptions:
 		r = new(*r)
-		r.Request = ownUpdate(principal, r.Request)
+		r.Request = ownUpdate(policy, caller, r.Request)
 		return r
 	case *call.UpdateSubscription:
 		r = new(*r)
-		r.Settings.Push.Principal = principal
+		r.Settings.Push.Principal = pushPrincipal(policy, caller, r.Subscription)
 		return r
 	}
 	return req

@@ -201,6 +201,20 @@ func AllACLs() *kmsg.DescribeACLsRequest {
 		ResourcePatternType: kmsg.ACLResourcePatternTypeAny, PermissionType: kmsg.ACLPermissionTypeAny}
 }
 
+// CreateACL returns a request that allows a user an operation on a topic.
+func CreateACL(user string, operation kmsg.ACLOperation, topic string) *kmsg.CreateACLsRequest {
+	return &kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: topic, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:" + user, Host: "*", Operation: operation, PermissionType: kmsg.ACLPermissionTypeAllow}}}
+}
+
+// DeleteACLs returns a request whose filter matches all ACLs of a user.
+func DeleteACLs(user string) *kmsg.DeleteACLsRequest {
+	return &kmsg.DeleteACLsRequest{Version: 3, Filters: []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Principal: new("User:" + user), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}}}
+}
+
 // ByID returns a request for partition 0 of each API that can give a topic by its ID.
 func ByID(id [16]byte, group string) map[string]kmsg.Request {
 	produce, fetch, commit := Produce("", 0, Plain("x")), Fetch("", 0), Commit(group, "", 0, 1)

@@ -30,6 +30,7 @@ type AuthConfig struct {
 	MaxLag                                     time.Duration
 	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
 	OIDCTrustEmail                             bool
+	OIDCGroupsClaim                            string
 }
 
 const (
@@ -86,6 +87,17 @@ func SessionOf(ctx context.Context) *session {
 // attach returns a context that carries the session, and whose requests are charged to its principal.
 func (s *session) attach(ctx context.Context) context.Context {
 	return engine.WithClient(context.WithValue(ctx, sessionKey{}, s), engine.Principal(s.Principal))
+}
+
+// WithKafkaNeeds returns the context for a Kafka request, whose calls can then use the ACLs for these operations.
+func WithKafkaNeeds(ctx context.Context, needs auth.KafkaNeeds) context.Context {
+	s := SessionOf(ctx)
+	if s == nil || s.Kafka == needs {
+		return ctx
+	}
+	narrowed := *s
+	narrowed.Kafka = needs
+	return context.WithValue(ctx, sessionKey{}, &narrowed)
 }
 
 // withdrawn reports whether the session's token was removed from its file.
@@ -149,7 +161,8 @@ func (g *Guard) load() error {
 	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
 	oidc := authn.OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
-		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail}
+		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail,
+		GroupsClaim: c.OIDCGroupsClaim}
 	if err == nil && oidc != (authn.OIDCConfig{}) {
 		a.oidc, err = authn.NewOIDC(oidc, log)
 	}

@@ -92,20 +92,21 @@ func (g *Guard) CheckPublishQuota(ctx context.Context) *model.Error {
 	return err
 }
 
-// Rules returns the caller's rules as this node knows them. Without authentication, they allow everything.
-func (g *Guard) Rules(ctx context.Context) auth.Rules {
+// StoredRules lists the caller's rules as this node knows them. Without authentication, they allow everything.
+func (g *Guard) StoredRules(ctx context.Context) []auth.Rule {
 	s := SessionOf(ctx)
 	if s == nil {
-		return auth.Rules{{Permission: auth.Admin}}
+		return []auth.Rule{{Permission: auth.Admin}}
 	}
-	return g.auth.policy.Load().RulesOf(s.Caller)
+	return g.auth.policy.Load().StoredRulesOf(s.Caller)
 }
 
-// RulesFor is Rules, but first reads the policy again if the rules do not suffice. After an error they may be stale.
+// RulesFor returns the rules for the request in ctx. It first reads the policy again if they do not suffice.
+// After an error they may be stale.
 func (g *Guard) RulesFor(ctx context.Context, suffice func(auth.Rules) bool) (auth.Rules, *model.Error) {
 	s := SessionOf(ctx)
 	if s == nil {
-		return g.Rules(ctx), nil
+		return auth.Rules{{Permission: auth.Admin}}, nil
 	}
 	return g.auth.currentRules(ctx, s, suffice)
 }

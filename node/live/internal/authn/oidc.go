@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 const (
 	maxTokenBytes = 16 << 10
 	maxVerified   = 10_000
+	// maxVerifiedGroupBytes bounds the groups of all verified tokens.
+	maxVerifiedGroupBytes = 16 << 20
 )
 
 // OIDCConfig holds the OIDC settings of live.AuthConfig, which describes them.
@@ -25,6 +28,7 @@ type OIDCConfig struct {
 	Issuer, Audience, Claim        string
 	CAFile, JWKSURL, JWKSTokenFile string
 	TrustEmail                     bool
+	GroupsClaim                    string
 }
 
 func (c OIDCConfig) validate() error {
@@ -52,6 +56,7 @@ type OIDC struct {
 
 	mu          sync.Mutex
 	knownTokens map[auth.Hash]knownToken // saves a signature check per request
+	groupBytes  int                      // of the tokens added since knownTokens was empty
 }
 
 type knownToken struct {
@@ -95,7 +100,8 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 		return known.caller, nil
 	}
 	check := &signatureCheck{cache: o.keys}
-	config := &oidc.Config{ClientID: o.cfg.Audience, SupportedSigningAlgs: algorithms[string]()}
+	// callerOf checks the audience.
+	config := &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms[string]()}
 	parsed, err := oidc.NewVerifier(o.cfg.Issuer, check, config).Verify(ctx, token)
 	if err != nil {
 		return auth.Caller{}, o.refusal(token, check, err)
@@ -106,9 +112,11 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.knownTokens) >= maxVerified {
+	if len(o.knownTokens) >= maxVerified || o.groupBytes >= maxVerifiedGroupBytes {
 		clear(o.knownTokens)
+		o.groupBytes = 0
 	}
+	o.groupBytes += len(caller.Groups)
 	o.knownTokens[hash] = knownToken{caller, check.signer.expires}
 	return caller, nil
 }
@@ -124,13 +132,16 @@ func (o *OIDC) refusal(token string, check *signatureCheck, err error) *model.Er
 	case expired:
 		return model.Errorf(model.Unauthenticated, "the token has expired")
 	}
-	return model.Errorf(model.Unauthenticated, "the OIDC token needs the issuer %q, the audience %q and a start time "+
-		"in the past", o.cfg.Issuer, o.cfg.Audience)
+	return model.Errorf(model.Unauthenticated, "the OIDC token needs the issuer %q, a start time in the past "+
+		"and well-formed standard claims", o.cfg.Issuer)
 }
 
 func (o *OIDC) callerOf(token *oidc.IDToken) (auth.Caller, error) {
 	var claims map[string]any
 	_ = token.Claims(&claims) // a missing claim is reported below
+	if !slices.Contains(audienceOf(token, claims), o.cfg.Audience) {
+		return auth.Caller{}, fmt.Errorf("the OIDC token needs the audience %q", o.cfg.Audience)
+	}
 	name, _ := claims[o.cfg.Claim].(string)
 	if auth.ValidatePrincipal(auth.OIDCPrefix+name) != nil {
 		return auth.Caller{}, fmt.Errorf("the OIDC token has no usable %q claim", o.cfg.Claim)
@@ -140,8 +151,23 @@ func (o *OIDC) callerOf(token *oidc.IDToken) (auth.Caller, error) {
 			return auth.Caller{}, err
 		}
 	}
+	groups, omitted, err := groupsOf(claims, o.cfg.GroupsClaim)
+	if err != nil {
+		return auth.Caller{}, err
+	}
 	expires := token.Expiry.Sub(time.Unix(0, 0)) // saturates, unlike UnixNano
-	return auth.Caller{Principal: auth.OIDCPrefix + name, Expires: model.Wall(expires)}, nil
+	return auth.Caller{Principal: auth.OIDCPrefix + name, Expires: model.Wall(expires),
+		Groups: groups, GroupsOmitted: omitted}, nil
+}
+
+// audienceOf also reads the access tokens of Amazon Cognito. They have no aud, and their client_id is the
+// audience of the same login's ID token.
+func audienceOf(token *oidc.IDToken, claims map[string]any) []string {
+	client, hasClient := claims["client_id"].(string)
+	if len(token.Audience) == 0 && hasClient && claims["token_use"] == "access" {
+		return []string{client}
+	}
+	return token.Audience
 }
 
 // checkEmail also reads Microsoft Entra's claim for a verified domain, and booleans that are sent as strings.

@@ -48,7 +48,8 @@ func TestEveryKafkaDenialIsAudited(t *testing.T) {
 
 func TestEveryKafkaChangeIsAudited(t *testing.T) {
 	c := startKafka(t)
-	conn := c.login(c.user("ann", "manage *", "consume *", "publish *", "manage group:*", "consume group:*"))
+	conn := c.login(c.user("ann", "manage *", "consume *", "publish *", "manage group:*", "consume group:*",
+		"kafka_alter cluster:kafka-cluster"))
 	reset := kafkatest.Commit("g", "t", 0, 42)
 	reset.Topics[0].Partitions[0].Metadata = new("private")
 	changes := []struct {
@@ -75,6 +76,8 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 			{Topic: "t", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}}}}, "Offsets=[t/0@0] Delete=true"},
 		{&kmsg.LeaveGroupRequest{Group: "g", MemberID: "m"}, `action=LeaveGroup detail="Group=g Member=m`},
 		{&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, `action=DeleteGroup detail="Group=g"`},
+		{kafkaRules[kmsg.CreateACLs].request, `action=GrantPermission detail="nobody kafka-read t"`},
+		{kafkaRules[kmsg.DeleteACLs].request, `action=RevokePermission detail="nobody kafka-read t"`},
 	}
 	changing := map[int16]bool{}
 	for _, change := range changes {

@@ -43,6 +43,8 @@ var kafkaRules = map[kmsg.Key]struct {
 	kmsg.DescribeLogDirs:            {"monitor", &kmsg.DescribeLogDirsRequest{Version: 3}, 0},
 	kmsg.ListPartitionReassignments: {"monitor", &kmsg.ListPartitionReassignmentsRequest{}, 0},
 	kmsg.DescribeACLs:               {"", kafkatest.AllACLs(), 0},
+	kmsg.CreateACLs:                 {"", kafkatest.CreateACL("nobody", kmsg.ACLOperationRead, "t"), 0},
+	kmsg.DeleteACLs:                 {"", kafkatest.DeleteACLs("nobody"), 0},
 
 	kmsg.JoinGroup:    {"consume", kafkatest.Join("t"), kafka.MemberIDRequired},
 	kmsg.SyncGroup:    {"consume", &kmsg.SyncGroupRequest{Group: "t"}, kafka.UnknownMemberID},

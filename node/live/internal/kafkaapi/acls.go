@@ -36,6 +36,7 @@ const (
 const (
 	clusterResource = "kafka-cluster"
 	wildcard        = "*"
+	userPrefix      = "User:"
 )
 
 // What opAll stands for, and what a permission on a topic or group allows.
@@ -85,13 +86,18 @@ type grant struct {
 	pattern
 	principal string
 	allowed   operations
+	rule      auth.Rule
 }
 
 // grantsOf returns what rules allow a Kafka client to do.
 func grantsOf(rules []auth.Rule) (grants []grant) {
 	for _, rule := range rules {
+		if rule.Permission.IsKafka() {
+			grants = append(grants, grantOfACL(rule))
+			continue
+		}
 		add := func(kind kmsg.ACLResourceType, resource string, allowed operations) {
-			grants = append(grants, grant{patternOf(kind, resource), "User:" + rule.Principal, allowed})
+			grants = append(grants, grant{patternOf(kind, resource), userPrefix + rule.Principal, allowed, rule})
 		}
 		group, isGroup := strings.CutPrefix(rule.Resource, auth.GroupPrefix)
 		topic, _, isSubscription := strings.Cut(rule.Resource, "/")
@@ -115,28 +121,48 @@ func grantsOf(rules []auth.Rule) (grants []grant) {
 
 // authorizer returns a function that gives the caller's operations on a resource.
 func (r *request) authorizer() func(kind kmsg.ACLResourceType, name string) int32 {
-	return authorizerOf(r.server.node.Guard.Rules(r.ctx))
+	return authorizerOf(r.server.node.Guard.StoredRules(r.ctx))
 }
 
-func authorizerOf(rules auth.Rules) func(kind kmsg.ACLResourceType, name string) int32 {
+func authorizerOf(rules []auth.Rule) func(kind kmsg.ACLResourceType, name string) int32 {
 	grants := grantsOf(rules)
 	return func(kind kmsg.ACLResourceType, name string) int32 {
 		var allowed operations
 		for _, g := range grants {
 			if g.kind == kind && g.covers(name) {
-				allowed |= g.allowed
+				allowed |= g.allowed | impliedBy(g.rule.Permission)
 			}
 		}
 		if allowed&opAll != 0 {
 			allowed = allOperations[kind]
 		}
-		return int32(allowed)
+		return int32(allowed & allOperations[kind])
 	}
+}
+
+// impliedBy returns the operations that a stored ACL allows besides its own.
+func impliedBy(p auth.Permission) (implied operations) {
+	if p.Permits(auth.KafkaDescribe) {
+		implied |= opDescribe
+	}
+	if p.Permits(auth.KafkaDescribeConfigs) {
+		implied |= opDescribeConfigs
+	}
+	return implied
+}
+
+var (
+	errSecurityDisabled = kafka.Errorf(kafka.SecurityDisabled, "authentication is off")
+	errUnknownElement   = kafka.Errorf(kafka.InvalidRequest, "the filter has an unknown element")
+)
+
+func hasUnknownElement(f *kmsg.DescribeACLsRequest) bool {
+	return f.ResourceType == 0 || f.ResourcePatternType == 0 || f.Operation == 0 || f.PermissionType == 0
 }
 
 func (r *request) describeACLs(req *kmsg.DescribeACLsRequest, resp *kmsg.DescribeACLsResponse) {
 	if !r.server.node.Guard.Enabled() {
-		resp.ErrorCode, resp.ErrorMessage = r.fail(kafka.Errorf(kafka.SecurityDisabled, "authentication is off"))
+		resp.ErrorCode, resp.ErrorMessage = r.fail(errSecurityDisabled)
 		return
 	}
 	policy, err := submit[*auth.Policy](r.ctx, r, &call.GetPolicy{}, 0)
@@ -144,8 +170,8 @@ func (r *request) describeACLs(req *kmsg.DescribeACLsRequest, resp *kmsg.Describ
 		resp.ErrorCode, resp.ErrorMessage = r.fail(clusterError(err))
 		return
 	}
-	if req.ResourceType == 0 || req.ResourcePatternType == 0 || req.Operation == 0 || req.PermissionType == 0 {
-		resp.ErrorCode, resp.ErrorMessage = r.fail(kafka.Errorf(kafka.InvalidRequest, "the filter has an unknown element"))
+	if hasUnknownElement(req) {
+		resp.ErrorCode, resp.ErrorMessage = r.fail(errUnknownElement)
 		return
 	}
 	resp.Resources = listACLs(req, policy.Rules)

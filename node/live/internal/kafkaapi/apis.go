@@ -35,6 +35,8 @@ func apis() map[kmsg.Key]api {
 		kmsg.ListPartitionReassignments: handle(0, 0, (*request).listReassignments),
 		kmsg.OffsetForLeaderEpoch:       handle(2, 4, (*request).offsetForLeaderEpoch),
 		kmsg.DescribeACLs:               handle(1, 3, (*request).describeACLs),
+		kmsg.CreateACLs:                 handle(1, 3, (*request).createACLs),
+		kmsg.DeleteACLs:                 handle(1, 3, (*request).deleteACLs),
 
 		kmsg.JoinGroup:      handle(0, 9, (*request).joinGroup),
 		kmsg.SyncGroup:      handle(0, 5, (*request).syncGroup),
@@ -63,6 +65,8 @@ func apis() map[kmsg.Key]api {
 // isListing reports whether the size of a request's response depends on how much the cluster holds.
 func isListing(req kmsg.Request) bool {
 	switch req := req.(type) {
+	case *kmsg.DeleteACLsRequest:
+		return true
 	case *kmsg.MetadataRequest:
 		return wantsAllTopics(req)
 	case *kmsg.CreateTopicsRequest:

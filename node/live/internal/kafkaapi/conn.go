@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
@@ -250,6 +251,7 @@ func (c *conn) start(r *request) {
 			r.ctx = c.sessionWhileReading
 		}
 	}
+	r.ctx = access.WithKafkaNeeds(r.ctx, aclNeeds[r.header.key])
 	c.last = done
 	c.server.workers.start(func() {
 		defer close(done)

@@ -186,7 +186,7 @@ func (r *request) explainMissing(names []string, routing *call.GetRoutingResult,
 		_, errs[i] = r.lookup(missing[i])
 		isUnknown := errs[i] != nil && errs[i].Code == model.NotFound
 		if autoCreate && isUnknown && !isReservedTopic(missing[i]) {
-			errs[i] = r.change(&call.CreateTopic{Name: missing[i],
+			errs[i] = r.checkedAs(kmsg.CreateTopics).change(&call.CreateTopic{Name: missing[i],
 				Settings: model.TopicSettings{Replicas: defaultReplicas(routing.NodeCount)}})
 		}
 	})

@@ -32,9 +32,13 @@ var maxAtVersion3 = map[kmsg.Key]int16{
 	kmsg.OffsetForLeaderEpoch: 4,
 }
 
-// advertisedFromVersion5 are left out while the cluster can roll back. franz-go chooses a group's protocol by the
-// versions that it remembers of any node, and falls back only after a refusal, which an older node cannot send.
-var advertisedFromVersion5 = []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat}
+// advertisedFrom has the APIs that are left out while the cluster can roll back to a release without them. franz-go
+// chooses a group's protocol by the versions that it remembers of any node, and falls back only after a refusal, which
+// an older node cannot send.
+var advertisedFrom = map[kmsg.Key]compat.Version{
+	kmsg.ConsumerGroupHeartbeat: compat.V5, kmsg.ShareGroupHeartbeat: compat.V5,
+	kmsg.CreateACLs: compat.V6, kmsg.DeleteACLs: compat.V6,
+}
 
 var errVersionsOutdated = errors.New("the cluster was upgraded since the client asked for the API versions")
 
@@ -78,8 +82,8 @@ func advertise(apis map[kmsg.Key]api, version compat.Version) (keys []kmsg.ApiVe
 		switch {
 		case version < compat.V4:
 			highest, exists = maxAtVersion3[key]
-		case version < compat.V5:
-			exists = !slices.Contains(advertisedFromVersion5, key)
+		default:
+			exists = version >= advertisedFrom[key]
 		}
 		if exists {
 			keys = append(keys,

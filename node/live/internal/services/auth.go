@@ -45,12 +45,12 @@ func (s authService) WhoAmI(
 	if err != nil {
 		return nil, err
 	}
-	rules := policy.RulesOf(caller.Caller)
 	out := &tapedeckv1.WhoAmIResponse{
-		AuthenticationEnabled: true, Principal: caller.Principal, Admin: rules.Allow(auth.Admin, ""),
-		ExpireTime: wall(caller.Expires), TokenId: caller.TokenID,
+		AuthenticationEnabled: true, Principal: caller.Principal, TokenId: caller.TokenID,
+		Admin: policy.RulesOf(caller.Caller).Allow(auth.Admin, ""), ExpireTime: wall(caller.Expires),
+		Groups: caller.Groups.Principals(), GroupsOmitted: caller.GroupsOmitted,
 	}
-	for _, r := range rules {
+	for _, r := range policy.StoredRulesOf(caller.Caller) {
 		out.Rules = append(out.Rules, fromRule(r))
 	}
 	if quota := policy.QuotaOf(caller.Caller); quota.Principal != "" {

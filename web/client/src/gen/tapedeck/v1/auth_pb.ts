@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/auth.proto.
  */
 export const file_tapedeck_v1_auth: GenFile = /*@__PURE__*/
-  fileDesc("ChZ0YXBlZGVjay92MS9hdXRoLnByb3RvEgt0YXBlZGVjay52MSJYCgRSdWxlEhEKCXByaW5jaXBhbBgBIAEoCRIrCgpwZXJtaXNzaW9uGAIgASgOMhcudGFwZWRlY2sudjEuUGVybWlzc2lvbhIQCghyZXNvdXJjZRgDIAEoCSKuAQoFVG9rZW4SCgoCaWQYASABKAkSEQoJcHJpbmNpcGFsGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEg8KB2NyZWF0b3IYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJzCgVRdW90YRIRCglwcmluY2lwYWwYASABKAkSIAoYcHVibGlzaF9ieXRlc19wZXJfc2Vjb25kGAIgASgEEiAKGGNvbnN1bWVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoBBITCgtjb25uZWN0aW9ucxgEIAEoDSIPCg1XaG9BbUlSZXF1ZXN0ItoBCg5XaG9BbUlSZXNwb25zZRIeChZhdXRoZW50aWNhdGlvbl9lbmFibGVkGAEgASgIEhEKCXByaW5jaXBhbBgCIAEoCRINCgVhZG1pbhgDIAEoCBIvCgtleHBpcmVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIAoFcnVsZXMYBSADKAsyES50YXBlZGVjay52MS5SdWxlEiEKBXF1b3RhGAYgASgLMhIudGFwZWRlY2sudjEuUXVvdGESEAoIdG9rZW5faWQYByABKAkidwoSQ3JlYXRlVG9rZW5SZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCRITCgtkZXNjcmlwdGlvbhgCIAEoCRImCgN0dGwYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJbm9fZXhwaXJ5GAQgASgIIkgKE0NyZWF0ZVRva2VuUmVzcG9uc2USIQoFdG9rZW4YASABKAsyEi50YXBlZGVjay52MS5Ub2tlbhIOCgZzZWNyZXQYAiABKAkiJgoRTGlzdFRva2Vuc1JlcXVlc3QSEQoJcHJpbmNpcGFsGAEgASgJIjgKEkxpc3RUb2tlbnNSZXNwb25zZRIiCgZ0b2tlbnMYASADKAsyEi50YXBlZGVjay52MS5Ub2tlbiIgChJSZXZva2VUb2tlblJlcXVlc3QSCgoCaWQYASABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSI5ChZHcmFudFBlcm1pc3Npb25SZXF1ZXN0Eh8KBHJ1bGUYASABKAsyES50YXBlZGVjay52MS5SdWxlIhkKF0dyYW50UGVybWlzc2lvblJlc3BvbnNlIjoKF1Jldm9rZVBlcm1pc3Npb25SZXF1ZXN0Eh8KBHJ1bGUYASABKAsyES50YXBlZGVjay52MS5SdWxlIhoKGFJldm9rZVBlcm1pc3Npb25SZXNwb25zZSIlChBMaXN0UnVsZXNSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSI1ChFMaXN0UnVsZXNSZXNwb25zZRIgCgVydWxlcxgBIAMoCzIRLnRhcGVkZWNrLnYxLlJ1bGUiNAoPU2V0UXVvdGFSZXF1ZXN0EiEKBXF1b3RhGAEgASgLMhIudGFwZWRlY2sudjEuUXVvdGEiEgoQU2V0UXVvdGFSZXNwb25zZSInChJEZWxldGVRdW90YVJlcXVlc3QSEQoJcHJpbmNpcGFsGAEgASgJIhUKE0RlbGV0ZVF1b3RhUmVzcG9uc2UiEwoRTGlzdFF1b3Rhc1JlcXVlc3QiOAoSTGlzdFF1b3Rhc1Jlc3BvbnNlEiIKBnF1b3RhcxgBIAMoCzISLnRhcGVkZWNrLnYxLlF1b3RhKp0BCgpQZXJtaXNzaW9uEhoKFlBFUk1JU1NJT05fVU5TUEVDSUZJRUQQABIWChJQRVJNSVNTSU9OX1BVQkxJU0gQARIWChJQRVJNSVNTSU9OX0NPTlNVTUUQAhIVChFQRVJNSVNTSU9OX01BTkFHRRADEhYKElBFUk1JU1NJT05fTU9OSVRPUhAEEhQKEFBFUk1JU1NJT05fQURNSU4QBTK4BgoLQXV0aFNlcnZpY2USQQoGV2hvQW1JEhoudGFwZWRlY2sudjEuV2hvQW1JUmVxdWVzdBobLnRhcGVkZWNrLnYxLldob0FtSVJlc3BvbnNlElAKC0NyZWF0ZVRva2VuEh8udGFwZWRlY2sudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0GiAudGFwZWRlY2sudjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJNCgpMaXN0VG9rZW5zEh4udGFwZWRlY2sudjEuTGlzdFRva2Vuc1JlcXVlc3QaHy50YXBlZGVjay52MS5MaXN0VG9rZW5zUmVzcG9uc2USUAoLUmV2b2tlVG9rZW4SHy50YXBlZGVjay52MS5SZXZva2VUb2tlblJlcXVlc3QaIC50YXBlZGVjay52MS5SZXZva2VUb2tlblJlc3BvbnNlElwKD0dyYW50UGVybWlzc2lvbhIjLnRhcGVkZWNrLnYxLkdyYW50UGVybWlzc2lvblJlcXVlc3QaJC50YXBlZGVjay52MS5HcmFudFBlcm1pc3Npb25SZXNwb25zZRJfChBSZXZva2VQZXJtaXNzaW9uEiQudGFwZWRlY2sudjEuUmV2b2tlUGVybWlzc2lvblJlcXVlc3QaJS50YXBlZGVjay52MS5SZXZva2VQZXJtaXNzaW9uUmVzcG9uc2USSgoJTGlzdFJ1bGVzEh0udGFwZWRlY2sudjEuTGlzdFJ1bGVzUmVxdWVzdBoeLnRhcGVkZWNrLnYxLkxpc3RSdWxlc1Jlc3BvbnNlEkcKCFNldFF1b3RhEhwudGFwZWRlY2sudjEuU2V0UXVvdGFSZXF1ZXN0Gh0udGFwZWRlY2sudjEuU2V0UXVvdGFSZXNwb25zZRJQCgtEZWxldGVRdW90YRIfLnRhcGVkZWNrLnYxLkRlbGV0ZVF1b3RhUmVxdWVzdBogLnRhcGVkZWNrLnYxLkRlbGV0ZVF1b3RhUmVzcG9uc2USTQoKTGlzdFF1b3RhcxIeLnRhcGVkZWNrLnYxLkxpc3RRdW90YXNSZXF1ZXN0Gh8udGFwZWRlY2sudjEuTGlzdFF1b3Rhc1Jlc3BvbnNlQjlaN2dpdGh1Yi5jb20vdGFwZWRlY2svdGFwZWRlY2svYXBpL3RhcGVkZWNrL3YxO3RhcGVkZWNrdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZ0YXBlZGVjay92MS9hdXRoLnByb3RvEgt0YXBlZGVjay52MSJYCgRSdWxlEhEKCXByaW5jaXBhbBgBIAEoCRIrCgpwZXJtaXNzaW9uGAIgASgOMhcudGFwZWRlY2sudjEuUGVybWlzc2lvbhIQCghyZXNvdXJjZRgDIAEoCSKuAQoFVG9rZW4SCgoCaWQYASABKAkSEQoJcHJpbmNpcGFsGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEg8KB2NyZWF0b3IYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJzCgVRdW90YRIRCglwcmluY2lwYWwYASABKAkSIAoYcHVibGlzaF9ieXRlc19wZXJfc2Vjb25kGAIgASgEEiAKGGNvbnN1bWVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoBBITCgtjb25uZWN0aW9ucxgEIAEoDSIPCg1XaG9BbUlSZXF1ZXN0IoICCg5XaG9BbUlSZXNwb25zZRIeChZhdXRoZW50aWNhdGlvbl9lbmFibGVkGAEgASgIEhEKCXByaW5jaXBhbBgCIAEoCRINCgVhZG1pbhgDIAEoCBIvCgtleHBpcmVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIAoFcnVsZXMYBSADKAsyES50YXBlZGVjay52MS5SdWxlEiEKBXF1b3RhGAYgASgLMhIudGFwZWRlY2sudjEuUXVvdGESEAoIdG9rZW5faWQYByABKAkSDgoGZ3JvdXBzGAggAygJEhYKDmdyb3Vwc19vbWl0dGVkGAkgASgIIncKEkNyZWF0ZVRva2VuUmVxdWVzdBIRCglwcmluY2lwYWwYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSJgoDdHRsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCW5vX2V4cGlyeRgEIAEoCCJIChNDcmVhdGVUb2tlblJlc3BvbnNlEiEKBXRva2VuGAEgASgLMhIudGFwZWRlY2sudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIiYKEUxpc3RUb2tlbnNSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSI4ChJMaXN0VG9rZW5zUmVzcG9uc2USIgoGdG9rZW5zGAEgAygLMhIudGFwZWRlY2sudjEuVG9rZW4iIAoSUmV2b2tlVG9rZW5SZXF1ZXN0EgoKAmlkGAEgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UiOQoWR3JhbnRQZXJtaXNzaW9uUmVxdWVzdBIfCgRydWxlGAEgASgLMhEudGFwZWRlY2sudjEuUnVsZSIZChdHcmFudFBlcm1pc3Npb25SZXNwb25zZSI6ChdSZXZva2VQZXJtaXNzaW9uUmVxdWVzdBIfCgRydWxlGAEgASgLMhEudGFwZWRlY2sudjEuUnVsZSIaChhSZXZva2VQZXJtaXNzaW9uUmVzcG9uc2UiJQoQTGlzdFJ1bGVzUmVxdWVzdBIRCglwcmluY2lwYWwYASABKAkiNQoRTGlzdFJ1bGVzUmVzcG9uc2USIAoFcnVsZXMYASADKAsyES50YXBlZGVjay52MS5SdWxlIjQKD1NldFF1b3RhUmVxdWVzdBIhCgVxdW90YRgBIAEoCzISLnRhcGVkZWNrLnYxLlF1b3RhIhIKEFNldFF1b3RhUmVzcG9uc2UiJwoSRGVsZXRlUXVvdGFSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSIVChNEZWxldGVRdW90YVJlc3BvbnNlIhMKEUxpc3RRdW90YXNSZXF1ZXN0IjgKEkxpc3RRdW90YXNSZXNwb25zZRIiCgZxdW90YXMYASADKAsyEi50YXBlZGVjay52MS5RdW90YSr6AwoKUGVybWlzc2lvbhIaChZQRVJNSVNTSU9OX1VOU1BFQ0lGSUVEEAASFgoSUEVSTUlTU0lPTl9QVUJMSVNIEAESFgoSUEVSTUlTU0lPTl9DT05TVU1FEAISFQoRUEVSTUlTU0lPTl9NQU5BR0UQAxIWChJQRVJNSVNTSU9OX01PTklUT1IQBBIUChBQRVJNSVNTSU9OX0FETUlOEAUSGAoUUEVSTUlTU0lPTl9LQUZLQV9BTEwQZhIZChVQRVJNSVNTSU9OX0tBRktBX1JFQUQQZxIaChZQRVJNSVNTSU9OX0tBRktBX1dSSVRFEGgSGwoXUEVSTUlTU0lPTl9LQUZLQV9DUkVBVEUQaRIbChdQRVJNSVNTSU9OX0tBRktBX0RFTEVURRBqEhoKFlBFUk1JU1NJT05fS0FGS0FfQUxURVIQaxIdChlQRVJNSVNTSU9OX0tBRktBX0RFU0NSSUJFEGwSIwofUEVSTUlTU0lPTl9LQUZLQV9DTFVTVEVSX0FDVElPThBtEiUKIVBFUk1JU1NJT05fS0FGS0FfREVTQ1JJQkVfQ09ORklHUxBuEiIKHlBFUk1JU1NJT05fS0FGS0FfQUxURVJfQ09ORklHUxBvEiUKIVBFUk1JU1NJT05fS0FGS0FfSURFTVBPVEVOVF9XUklURRBwMrgGCgtBdXRoU2VydmljZRJBCgZXaG9BbUkSGi50YXBlZGVjay52MS5XaG9BbUlSZXF1ZXN0GhsudGFwZWRlY2sudjEuV2hvQW1JUmVzcG9uc2USUAoLQ3JlYXRlVG9rZW4SHy50YXBlZGVjay52MS5DcmVhdGVUb2tlblJlcXVlc3QaIC50YXBlZGVjay52MS5DcmVhdGVUb2tlblJlc3BvbnNlEk0KCkxpc3RUb2tlbnMSHi50YXBlZGVjay52MS5MaXN0VG9rZW5zUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RUb2tlbnNSZXNwb25zZRJQCgtSZXZva2VUb2tlbhIfLnRhcGVkZWNrLnYxLlJldm9rZVRva2VuUmVxdWVzdBogLnRhcGVkZWNrLnYxLlJldm9rZVRva2VuUmVzcG9uc2USXAoPR3JhbnRQZXJtaXNzaW9uEiMudGFwZWRlY2sudjEuR3JhbnRQZXJtaXNzaW9uUmVxdWVzdBokLnRhcGVkZWNrLnYxLkdyYW50UGVybWlzc2lvblJlc3BvbnNlEl8KEFJldm9rZVBlcm1pc3Npb24SJC50YXBlZGVjay52MS5SZXZva2VQZXJtaXNzaW9uUmVxdWVzdBolLnRhcGVkZWNrLnYxLlJldm9rZVBlcm1pc3Npb25SZXNwb25zZRJKCglMaXN0UnVsZXMSHS50YXBlZGVjay52MS5MaXN0UnVsZXNSZXF1ZXN0Gh4udGFwZWRlY2sudjEuTGlzdFJ1bGVzUmVzcG9uc2USRwoIU2V0UXVvdGESHC50YXBlZGVjay52MS5TZXRRdW90YVJlcXVlc3QaHS50YXBlZGVjay52MS5TZXRRdW90YVJlc3BvbnNlElAKC0RlbGV0ZVF1b3RhEh8udGFwZWRlY2sudjEuRGVsZXRlUXVvdGFSZXF1ZXN0GiAudGFwZWRlY2sudjEuRGVsZXRlUXVvdGFSZXNwb25zZRJNCgpMaXN0UXVvdGFzEh4udGFwZWRlY2sudjEuTGlzdFF1b3Rhc1JlcXVlc3QaHy50YXBlZGVjay52MS5MaXN0UXVvdGFzUmVzcG9uc2VCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Rule gives a principal a permission.
@@ -23,7 +23,8 @@ export const file_tapedeck_v1_auth: GenFile = /*@__PURE__*/
  */
 export type Rule = Message<"tapedeck.v1.Rule"> & {
   /**
-   * NAME for tokens, cert:NAME for client certificates, or oidc:SUBJECT.
+   * NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or from cluster version 6 on
+   * oidc-group:NAME. In a Kafka ACL, * is every principal.
    *
    * @generated from field: string principal = 1;
    */
@@ -36,7 +37,8 @@ export type Rule = Message<"tapedeck.v1.Rule"> & {
 
   /**
    * TOPIC, which includes its subscriptions, TOPIC/SUBSCRIPTION, or group:NAME for a Kafka
-   * consumer group. A final * makes it a prefix. Empty for monitor and admin.
+   * consumer group. A final * makes it a prefix. Empty for monitor and admin. A Kafka ACL has no
+   * subscription, and can have cluster:kafka-cluster or transactional-id:NAME. Its * alone means all topics.
    *
    * @generated from field: string resource = 3;
    */
@@ -174,6 +176,8 @@ export type WhoAmIResponse = Message<"tapedeck.v1.WhoAmIResponse"> & {
   expireTime?: Timestamp;
 
   /**
+   * The caller's own rules, those of its groups, and the Kafka ACLs for every principal.
+   *
    * @generated from field: repeated tapedeck.v1.Rule rules = 5;
    */
   rules: Rule[];
@@ -189,6 +193,20 @@ export type WhoAmIResponse = Message<"tapedeck.v1.WhoAmIResponse"> & {
    * @generated from field: string token_id = 7;
    */
   tokenId: string;
+
+  /**
+   * The groups in the caller's OIDC token, as oidc-group:NAME.
+   *
+   * @generated from field: repeated string groups = 8;
+   */
+  groups: string[];
+
+  /**
+   * The issuer left the groups out of the token because there are too many, so their rules do not apply.
+   *
+   * @generated from field: bool groups_omitted = 9;
+   */
+  groupsOmitted: boolean;
 };
 
 /**
@@ -553,6 +571,64 @@ export enum Permission {
    * @generated from enum value: PERMISSION_ADMIN = 5;
    */
   ADMIN = 5,
+
+  /**
+   * This and the following values are the operations of Kafka's ACLs. They apply only on the Kafka
+   * listener, and need cluster version 6.
+   *
+   * @generated from enum value: PERMISSION_KAFKA_ALL = 102;
+   */
+  KAFKA_ALL = 102,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_READ = 103;
+   */
+  KAFKA_READ = 103,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_WRITE = 104;
+   */
+  KAFKA_WRITE = 104,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_CREATE = 105;
+   */
+  KAFKA_CREATE = 105,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_DELETE = 106;
+   */
+  KAFKA_DELETE = 106,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_ALTER = 107;
+   */
+  KAFKA_ALTER = 107,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_DESCRIBE = 108;
+   */
+  KAFKA_DESCRIBE = 108,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_CLUSTER_ACTION = 109;
+   */
+  KAFKA_CLUSTER_ACTION = 109,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_DESCRIBE_CONFIGS = 110;
+   */
+  KAFKA_DESCRIBE_CONFIGS = 110,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_ALTER_CONFIGS = 111;
+   */
+  KAFKA_ALTER_CONFIGS = 111,
+
+  /**
+   * @generated from enum value: PERMISSION_KAFKA_IDEMPOTENT_WRITE = 112;
+   */
+  KAFKA_IDEMPOTENT_WRITE = 112,
 }
 
 /**

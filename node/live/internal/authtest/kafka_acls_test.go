@@ -1,0 +1,69 @@
+package authtest
+
+import (
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect/v2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+)
+
+func expectKafka(t *testing.T, conn *kafkatest.Conn, req kmsg.Request, want kafka.Code) kmsg.Response {
+	t.Helper()
+	resp := must(conn.Call(req))
+	if got := firstCode(resp); got != want {
+		t.Errorf("%T: got code %d, want %d", req, got, want)
+	}
+	return resp
+}
+
+func TestACLsAllowEveryKafkaAPI(t *testing.T) {
+	c := startKafka(t)
+	ann := c.user("ann", "kafka_all *", "kafka_all group:*", "kafka_all cluster:kafka-cluster")
+	conn := c.login(ann)
+	for key, rule := range kafkaRules {
+		if rule.allowed == open {
+			continue
+		}
+		if code := firstCode(must(conn.Call(rule.request))); code != rule.result {
+			t.Errorf("%s: got code %d; does aclNeeds have its row?", key.Name(), code)
+		}
+	}
+	ann.expect(t, connect.CodePermissionDenied, "Fetch", `{"topic":"t"}`)
+	ann.expect(t, connect.CodePermissionDenied, "GetTopic", `{"topic":"t"}`)
+	ann.expect(t, connect.CodePermissionDenied, "ListRules", "{}")
+}
+
+func TestKafkaACLsAreRules(t *testing.T) {
+	c := startKafka(t)
+	admin, ann := c.login(c.user("terraform", "kafka_alter cluster:kafka-cluster")), c.user("ann", "consume t")
+	conn := c.login(ann)
+	produce := kafkatest.Produce("t", 0, kafkatest.Plain("x"))
+	expectKafka(t, conn, produce, kafka.TopicAuthorizationFailed)
+	expectKafka(t, admin, kafkatest.CreateACL("ann", kmsg.ACLOperationWrite, "t"), kafka.None)
+	expectKafka(t, conn, produce, kafka.None)
+
+	// Creating a topic through Metadata needs its own operation.
+	expectKafka(t, admin, kafkatest.CreateACL("*", kmsg.ACLOperationDescribe, "new"), kafka.None)
+	expectKafka(t, conn, kafkatest.Metadata("new"), kafka.TopicAuthorizationFailed)
+	expectKafka(t, admin, kafkatest.CreateACL("ann", kmsg.ACLOperationCreate, "new"), kafka.None)
+	must(conn.Call(kafkatest.Metadata("new")))
+	c.caller(0, adminToken, "").expect(t, success, "GetTopic", `{"topic":"new"}`)
+	if rules := must(c.client(client.Config{Token: ann.token()}).WhoAmI(t.Context())).GetRules(); len(rules) != 4 {
+		t.Errorf("whoami has the rules %v", rules)
+	}
+
+	resp := expectKafka(t, admin, kafkatest.DeleteACLs("ann"), kafka.PolicyViolation).(*kmsg.DeleteACLsResponse)
+	for _, acl := range resp.Results[0].MatchingACLs {
+		isStored := acl.Operation == kmsg.ACLOperationWrite || acl.Operation == kmsg.ACLOperationCreate
+		if isStored != (acl.ErrorCode == 0) || (!isStored && !strings.Contains(*acl.ErrorMessage, "ann consume t")) {
+			t.Errorf("deleting everything gave %+v", acl)
+		}
+	}
+	expectKafka(t, conn, produce, kafka.TopicAuthorizationFailed)
+	expectKafka(t, conn, kafkatest.Fetch("t", 0), kafka.None)
+}

@@ -191,7 +191,9 @@ var token = auth.Token{Hash: auth.HashOf("secret"), Principal: "a"}
 func (g *Generator) enableAccessControl() []call.Client {
 	a := &auth.Caller{Principal: "a", Token: token.Hash}
 	b := &auth.Caller{Principal: "oidc:b", Expires: g.now + model.Wall(day)}
-	g.callers = append(g.callers, a, a, a, b, b, random.Pick(g.rand, &auth.Caller{Principal: "oidc:b", Expires: g.now},
+	member := &auth.Caller{Principal: b.Principal, Expires: b.Expires, Groups: auth.GroupsOf("g", "h")}
+	g.callers = append(g.callers, a, a, a, b, member, member)
+	g.callers = append(g.callers, random.Pick(g.rand, &auth.Caller{Principal: "oidc:b", Expires: g.now},
 		&auth.Caller{Principal: "file:admin", Builtin: auth.Admin},
 		&auth.Caller{Principal: "file:monitor", Builtin: auth.Monitor}))
 	changes := []call.Client{policy(auth.Change{Op: auth.CreateToken, Token: token})}
@@ -202,7 +204,7 @@ func (g *Generator) enableAccessControl() []call.Client {
 }
 
 func (g *Generator) rule() auth.Rule {
-	r := auth.Rule{Principal: random.Pick(g.rand, "a", "oidc:b"),
+	r := auth.Rule{Principal: random.Pick(g.rand, "a", "a", "oidc:b", "oidc-group:g", "oidc-group:h"),
 		Resource:   random.Pick(g.rand, "t", "*", "t/s", "t/*", "d*"),
 		Permission: random.Pick(g.rand, auth.Publish, auth.Consume, auth.Consume, auth.Manage)}
 	if r.Permission == auth.Publish {
@@ -210,6 +212,11 @@ func (g *Generator) rule() auth.Rule {
 	}
 	if g.rarely("cluster permission") {
 		r.Permission, r.Resource = random.Pick(g.rand, auth.Monitor, auth.Admin), ""
+	}
+	if g.rarely("Kafka ACL") { // it gives these callers nothing
+		r = auth.Rule{Principal: random.Pick(g.rand, r.Principal, auth.Everyone),
+			Permission: random.Pick(g.rand, auth.KafkaAll, auth.KafkaRead, auth.KafkaWrite),
+			Resource:   random.Pick(g.rand, "t", "*", auth.KafkaCluster)}
 	}
 	g.rules = append(g.rules, r)
 	return r

@@ -56,7 +56,14 @@ func (st *state) rulesOf(caller *auth.Caller) rules {
 	case caller.Builtin != 0:
 		return rules{{Permission: caller.Builtin}}
 	}
-	return slices.DeleteFunc(slices.Clone(st.rules), func(r auth.Rule) bool { return r.Principal != caller.Principal })
+	return st.grantedTo(append(caller.Groups.Principals(), caller.Principal)...)
+}
+
+// grantedTo leaves out Kafka ACLs, because no request of a history comes from the Kafka listener.
+func (st *state) grantedTo(principals ...string) rules {
+	return slices.DeleteFunc(slices.Clone(st.rules), func(r auth.Rule) bool {
+		return r.Permission > auth.Admin || !slices.Contains(principals, r.Principal)
+	})
 }
 
 func covers(r auth.Rule, resource string) bool {

@@ -165,7 +165,7 @@ func (s *step) deleteSubscriptions(match func(*sub) bool) {
 }
 
 // patchSubscription returns the settings after an update, and adds a refusal if they conflict.
-func (s *step) patchSubscription(set, update model.SubscriptionSettings) model.SubscriptionSettings {
+func (s *step) patchSubscription(ref string, set, update model.SubscriptionSettings) model.SubscriptionSettings {
 	patch(&set.Mode, update.Mode, model.ModeOrdered)
 	patch(&set.KeyOrdered, update.KeyOrdered, false)
 	patch(&set.AckDeadline, update.AckDeadline, 0)
@@ -178,7 +178,7 @@ func (s *step) patchSubscription(set, update model.SubscriptionSettings) model.S
 	patch(&set.MaxInFlight, update.MaxInFlight, model.Unlimited)
 	patch(&set.Filter, update.Filter, "")
 	patch(&set.ExpireWhenUnusedIn, update.ExpireWhenUnusedIn, model.NeverExpires)
-	set.Push = s.patchPush(set.Push, update.Push)
+	set.Push = s.patchPush(ref, set.Push, update.Push)
 	s.refuseIf(set.Push.URL != "" && set.Mode != model.ModeShared, model.InvalidArgument)
 	if update.MaxAttempts == model.Unlimited {
 		set.DeadLetterTopic = ""
@@ -197,7 +197,7 @@ func (s *step) needDeadLetterTopic(set model.SubscriptionSettings) {
 func (s *step) createSubscription(q *call.CreateSubscriptionCall) {
 	ref, o, t := q.Topic+"/"+q.Name, cmp.Or(q.Options, &call.Options{}), s.needTopic(q.Topic)
 	defaults := model.SubscriptionSettings{AckDeadline: 30 * time.Second, SessionTimeout: 10 * time.Second}
-	set, d, from := s.patchSubscription(defaults, q.Settings), s.subNamed(ref), s.subNamed(q.From)
+	set, d, from := s.patchSubscription(ref, defaults, q.Settings), s.subNamed(ref), s.subNamed(q.From)
 	s.refuseIf(q.From != "" && (from == nil || t == nil || from.topic != t.id), model.NotFound)
 	other := s.subAliased(o.Alias)
 	s.refuseIf(other != nil && other != d, model.AlreadyExists)
@@ -235,7 +235,7 @@ func (s *step) updateSubscription(q *call.UpdateSubscription, o call.Options) {
 	if s.refusedEarly() {
 		return
 	}
-	set := s.patchSubscription(d.settings, q.Settings)
+	set := s.patchSubscription(d.ref, d.settings, q.Settings)
 	s.refuseIf(set.Mode != d.settings.Mode || set.KeyOrdered != d.settings.KeyOrdered, model.FailedPrecondition)
 	if s.needDeadLetterTopic(set); !s.refused() {
 		d.formerAckDeadline = d.settings.AckDeadline

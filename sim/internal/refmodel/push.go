@@ -11,7 +11,7 @@ import (
 // This file follows docs/guides/push.md. No worker runs in these clusters, so the settings affect no delivery.
 
 // patchPush returns the settings after an update, and adds a refusal if they are incomplete.
-func (s *step) patchPush(set, update model.Push) model.Push {
+func (s *step) patchPush(ref string, set, update model.Push) model.Push {
 	if update == (model.Push{}) {
 		return set
 	}
@@ -22,7 +22,7 @@ func (s *step) patchPush(set, update model.Push) model.Push {
 	if update.URL != "" {
 		set.URL, set.Principal, set.Restored = update.URL, "", false
 		if caller := s.caller(); caller != nil && caller.Builtin == 0 {
-			set.Principal = caller.Principal
+			set.Principal = s.pushPrincipal(caller, ref)
 		}
 	}
 	patch(&set.Secret, update.Secret, model.NoSecret)
@@ -30,6 +30,16 @@ func (s *step) patchPush(set, update model.Push) model.Push {
 	set.Concurrency = cmp.Or(update.Concurrency, set.Concurrency, 16)
 	s.refuseIf(set.URL == "" || set.Concurrency > 256 || set.Secret == lostSecret && !set.Restored, model.InvalidArgument)
 	return set
+}
+
+// pushPrincipal returns the first of the caller and its groups that may consume.
+func (s *step) pushPrincipal(caller *auth.Caller, ref string) string {
+	for _, principal := range append([]string{caller.Principal}, caller.Groups.Principals()...) {
+		if s.grantedTo(principal).allow(auth.Consume, ref) {
+			return principal
+		}
+	}
+	return caller.Principal
 }
 
 // lostSecret stands for a secret that the backup omitted.

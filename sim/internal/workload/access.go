@@ -2,10 +2,12 @@ package workload
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -30,6 +32,8 @@ type tenant struct {
 	caller  auth.Caller
 	request call.Client // that the rule allows
 	denied  call.Client // that it does not
+	// deniedCaller makes the denied request.
+	deniedCaller auth.Caller
 
 	revoking  bool
 	revokedAt time.Duration // when the revocation was acknowledged; 0: not yet
@@ -52,10 +56,18 @@ func (o *operator) addTenant(s *random.Stream) func() {
 		rule.Permission, rule.Resource = auth.Consume, auth.GroupPrefix+"tenant*"
 		t.request, t.denied = firstJoin(name), firstJoin("other")
 	}
+	t.deniedCaller = t.caller
+	needsVersion6 := s.IntN(2) == 0
+	if needsVersion6 {
+		random.Pick(s, t.grantToGroup, t.grantAsKafkaACL)(&rule)
+	}
 	revocation := random.Pick(s, auth.Change{Op: auth.RevokeToken, TokenID: t.caller.Token.ID()},
 		auth.Change{Op: auth.RevokePermission, Rule: rule})
 	t.change(auth.Change{Op: auth.CreateToken, Token: auth.Token{Hash: t.caller.Token, Principal: name}}, func() {
 		t.change(auth.Change{Op: auth.GrantPermission, Rule: rule}, func() {
+			if needsVersion6 && w.Versions.Allowed < compat.V6 {
+				w.Violate(world.FeatureGated, "the rule %q was accepted at cluster version %d", rule, w.Versions.Allowed)
+			}
 			t.use()
 			for range 20 {
 				w.Loop.After(s.Between(0, 6*time.Second), t.use)
@@ -67,6 +79,37 @@ func (o *operator) addTenant(s *random.Stream) func() {
 		})
 	})
 	return nil
+}
+
+// grantToGroup gives the rule to one of the tenant's groups. The same request is denied with a token that lacks it.
+func (t *tenant) grantToGroup(rule *auth.Rule) {
+	name := t.caller.Principal
+	rule.Principal = auth.OIDCGroupPrefix + name
+	t.caller.Groups = auth.GroupsOf("a", name, "z")
+	t.deniedCaller.Groups = auth.GroupsOf("a", name[:len(name)-1]+"_", name+"_")
+	t.denied = t.request
+}
+
+// grantAsKafkaACL replaces the rule by an ACL. The same request is denied for another listener or operation.
+func (t *tenant) grantAsKafkaACL(rule *auth.Rule) {
+	var other auth.KafkaNeeds
+	switch {
+	case rule.Permission == auth.Monitor:
+		rule.Permission, rule.Resource = auth.KafkaAlter, auth.KafkaCluster // it implies KafkaDescribe
+		t.caller.Kafka.Cluster, other.Topic = auth.KafkaDescribe, auth.KafkaDescribe
+	case rule.Permission == auth.Publish:
+		rule.Permission = auth.KafkaWrite
+		t.caller.Kafka.Topic, other.Topic = auth.KafkaWrite, auth.KafkaDescribe
+	case strings.HasPrefix(rule.Resource, auth.GroupPrefix):
+		rule.Permission = auth.KafkaRead
+		t.caller.Kafka.Group, other.Topic = auth.KafkaRead, auth.KafkaRead
+	default:
+		rule.Permission = auth.KafkaRead
+		t.caller.Kafka.Topic, other.Topic = auth.KafkaRead, auth.KafkaDescribe
+	}
+	rule.Permission = random.Pick(t.s, rule.Permission, auth.KafkaAll)
+	t.deniedCaller.Kafka = random.Pick(t.s, auth.KafkaNeeds{}, other)
+	t.denied = t.request
 }
 
 // firstJoin asks for a member ID, which creates no group.
@@ -93,16 +136,17 @@ func (t *tenant) change(c auth.Change, acknowledged func()) {
 }
 
 func (t *tenant) use() {
-	w, request := t.o.r.World, t.request
-	if t.s.IntN(8) == 0 {
-		request = t.denied
+	w, caller, request := t.o.r.World, t.caller, t.request
+	lacksRule := t.s.IntN(8) == 0
+	if lacksRule {
+		caller, request = t.deniedCaller, t.denied
 	}
-	sent, guarded := w.Loop.Now, &call.Authenticated{Caller: t.caller, Call: request, MaxLag: policyLag}
+	sent, guarded := w.Loop.Now, &call.Authenticated{Caller: caller, Call: request, MaxLag: policyLag}
 	t.send(guarded, func(n model.NodeID, err *model.Error) {
 		denied := err != nil && (err.Code == model.PermissionDenied || err.Code == model.Unauthenticated)
 		revoked := t.revokedAt != 0 && sent > t.revokedAt
 		switch {
-		case request != t.request:
+		case lacksRule:
 			if err == nil {
 				w.Violate(deniedByDefault, "%s let %s make a %T", n, t.caller.Principal, request)
 			}

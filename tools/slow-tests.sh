@@ -30,7 +30,7 @@ integration_computing="TestIntegration($(alternatives \
 # make test-integration QUICK=1, which CI runs, skips these.
 outside_sample="^TestIntegration($(alternatives \
 	AddressChangesWithSecurity Compacted Scheduled \
-	ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
+	ACLsAsInKafka ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayKafkaServiceBugs PubsubHandlers PubsubUnreadMessages \
 	Install MacOS Prometheus))\$|$(alternatives \

@@ -17,7 +17,7 @@ const (
 	noAssignments  = "Tapedeck places replicas itself, and refuses manual assignments"
 	noReassignment = "AlterPartitionReassignments is not served"
 	noElections    = "ElectLeaders is not served"
-	noACLChanges   = "ACLs are read-only"
+	noACLChanges   = "ACLs need authentication, which the suite's broker does not have"
 	noSCRAM        = "SCRAM is not supported"
 )
 

@@ -18,6 +18,7 @@ import (
 // kafkaScripts are the classes behind the scripts of Kafka's archive, which Maven does not have.
 var kafkaScripts = map[string]string{
 	"kafka-topics.sh":          "org.apache.kafka.tools.TopicCommand",
+	"kafka-acls.sh":            "org.apache.kafka.tools.AclCommand",
 	"kafka-configs.sh":         "org.apache.kafka.tools.ConfigCommand",
 	"kafka-get-offsets.sh":     "org.apache.kafka.tools.GetOffsetShell",
 	"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",

@@ -61,6 +61,38 @@ func Start(t *testing.T, settings ...string) (address string) {
 	return nodes[0].Address
 }
 
+// StartWithACLs is Start for a Kafka that checks ACLs. Its clients log in with SASL PLAIN, and their name as the
+// password. The first user may do everything.
+func StartWithACLs(t *testing.T, users ...string) (address string) {
+	t.Helper()
+	addresses, err := ports.Reserve(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	login := "org.apache.kafka.common.security.plain.PlainLoginModule required"
+	for _, user := range users {
+		login += fmt.Sprintf(" user_%s=%[1]q", user)
+	}
+	Start(t, "listeners+=USERS://"+addresses[0], "advertised.listeners+=USERS://"+addresses[0],
+		"listener.security.protocol.map+=USERS:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+		"listener.name.users.plain.sasl.jaas.config="+login+";", "auto.create.topics.enable=false",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS;User:"+users[0])
+	return addresses[0]
+}
+
+// withSettings adds settings to a configuration. One of the form key+=value extends a list.
+func withSettings(config string, settings []string) string {
+	for _, setting := range settings {
+		if key, value, extends := strings.Cut(setting, "+="); extends {
+			config = strings.Replace(config, "\n"+key+"=", "\n"+key+"="+value+",", 1)
+		} else {
+			config += setting + "\n"
+		}
+	}
+	return config
+}
+
 // StartCluster starts nodes that run until the stage is closed.
 func StartCluster(ctx context.Context, stage *harness.Stage, count int, settings ...string) (nodes []*Node, _ error) {
 	jars, err := findJars(ctx)
@@ -82,7 +114,7 @@ func StartCluster(ctx context.Context, stage *harness.Stage, count int, settings
 		nodes = append(nodes, n)
 		stage.Defer(n.Kill)
 		text := fmt.Sprintf(properties, i+1, n.Address, controllers[i], strings.Join(voters, ","), data, count)
-		if err := n.format(ctx, text+strings.Join(settings, "\n")); err != nil {
+		if err := n.format(ctx, withSettings(text, settings)); err != nil {
 			return nil, err
 		}
 	}

@@ -89,6 +89,9 @@ var notDrawn = map[string]string{
 	"CreateSubscriptionCall.Settings.ExactlyOnce":    "the Pub/Sub workload",
 	"UpdateSubscription.Settings.ExactlyOnce":        "the tests of the Pub/Sub listener",
 
+	"Authenticated.Caller.Kafka":         "the access workload",
+	"Authenticated.Caller.GroupsOmitted": "it only extends the text of a denial",
+
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
 }

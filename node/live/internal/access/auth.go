@@ -30,12 +30,15 @@ type AuthConfig struct {
 	MaxLag                                     time.Duration
 	OIDCCAFile, OIDCJWKSURL, OIDCJWKSTokenFile string
 	OIDCTrustEmail                             bool
+	OIDCGroupsClaim                            string
 }
 
 const (
 	defaultMaxLag = 30 * time.Second
 	// TokenPrefix starts the secret of every token in the policy. It also helps secret scanners.
 	TokenPrefix = "tdk_"
+	// jwtPrefix is the start of a JSON object in base64.
+	jwtPrefix = "eyJ"
 )
 
 // authenticator finds the caller of each request. The gateway decides what the caller may do.
@@ -84,6 +87,17 @@ func SessionOf(ctx context.Context) *session {
 // attach returns a context that carries the session, and whose requests are charged to its principal.
 func (s *session) attach(ctx context.Context) context.Context {
 	return engine.WithClient(context.WithValue(ctx, sessionKey{}, s), engine.Principal(s.Principal))
+}
+
+// WithKafkaNeeds returns the context for a Kafka request, whose calls can then use the ACLs for these operations.
+func WithKafkaNeeds(ctx context.Context, needs auth.KafkaNeeds) context.Context {
+	s := SessionOf(ctx)
+	if s == nil || s.Kafka == needs {
+		return ctx
+	}
+	narrowed := *s
+	narrowed.Kafka = needs
+	return context.WithValue(ctx, sessionKey{}, &narrowed)
 }
 
 // withdrawn reports whether the session's token was removed from its file.
@@ -147,7 +161,8 @@ func (g *Guard) load() error {
 	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
 	oidc := authn.OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
-		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail}
+		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail,
+		GroupsClaim: c.OIDCGroupsClaim}
 	if err == nil && oidc != (authn.OIDCConfig{}) {
 		a.oidc, err = authn.NewOIDC(oidc, log)
 	}
@@ -219,6 +234,9 @@ func (a *authenticator) resolveToken(ctx context.Context, s *session, token stri
 		s.Caller, err = a.oidc.Verify(ctx, token, s.hash)
 		return err
 	}
+	if strings.HasPrefix(token, jwtPrefix) {
+		return a.refuseJWT()
+	}
 	if !strings.HasPrefix(token, TokenPrefix) {
 		return auth.InvalidToken()
 	}
@@ -234,6 +252,14 @@ func (a *authenticator) resolveToken(ctx context.Context, s *session, token stri
 		return auth.InvalidToken()
 	}
 	return nil
+}
+
+// refuseJWT explains a token that starts like a JWT, and that the OIDC verifier did not get.
+func (a *authenticator) refuseJWT() *model.Error {
+	if a.oidc == nil {
+		return model.Errorf(model.Unauthenticated, "the token is a JWT, but this node has no --oidc-issuer")
+	}
+	return model.Errorf(model.Unauthenticated, "the OIDC token is incomplete or encrypted; it must be a signed JWT")
 }
 
 // WallNow returns the system time.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
@@ -260,6 +261,7 @@ func (c *conn) start(r *request) {
 			r.ctx = c.sessionWhileReading
 		}
 	}
+	r.ctx = access.WithKafkaNeeds(r.ctx, aclNeeds[r.header.key])
 	c.last = done
 	c.server.workers.start(func() {
 		defer close(done)

@@ -99,7 +99,7 @@ func nobodyReads(err error) bool {
 }
 
 // run parses args, runs the command and returns the exit code: 0 done, 1 failed,
-// 2 not understood.
+// 2 not understood, or the command's own cli.ExitCode.
 func run(ctx context.Context, args []string, std *cli.Stdio) int {
 	var r root
 	if len(args) == 0 {
@@ -131,6 +131,9 @@ func run(ctx context.Context, args []string, std *cli.Stdio) int {
 	}
 	kctx.BindTo(ctx, (*context.Context)(nil))
 	if err := kctx.Run(std); err != nil {
+		if code, ok := errors.AsType[cli.ExitCode](err); ok {
+			return int(code)
+		}
 		if nobodyReads(err) {
 			return exitNobodyReads
 		}

@@ -102,6 +102,7 @@ func TestManualExamples(t *testing.T) {
 	for _, page := range []string{"tutorial", "replay", "filters", "subscriptions", "compaction"} {
 		t.Run(page, func(t *testing.T) { runExamples(t, manualPage(t, "docs/guides/"+page+".md", ""), server) })
 	}
+	t.Run("apply", func(t *testing.T) { runExamples(t, manualPage(t, "docs/operations/apply.md", ""), server) })
 	t.Run("metrics", func(t *testing.T) {
 		page := manualPage(t, "docs/reference/metrics.md", "")
 		for _, node := range cluster.Nodes {

@@ -14,6 +14,7 @@ var commandGroups = []overview.Group{
 	{Title: "Run a cluster", Commands: []string{"demo", "dev", "serve"}},
 	{Title: "Publish and read", Commands: []string{"pub", "sub", "fetch", "tail", "search"}},
 	{Title: "Topics and consumers", Commands: []string{"topic", "subscription", "group", "dlq", "scheduled"}},
+	{Title: "Resources as files", Commands: []string{"apply", "dump"}},
 	{Title: "Operations", Commands: []string{"cluster", "node", "partition", "bench"}},
 	{Title: "Security", Commands: []string{"certs", "token", "acl", "quota", "whoami"}},
 	{Title: "Recovery", Commands: []string{"verify", "export", "restore"}},

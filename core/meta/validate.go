@@ -9,6 +9,10 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// Validate returns the error that the metadata group gives a request in any state, or nil.
+// A client can use it to check several requests before it sends the first.
+func Validate(req call.Request) *model.Error { return validate(req) }
+
 // validate refuses what no state could make right.
 func validate(req call.Request) *model.Error {
 	switch r := req.(type) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
-	"github.com/tapedeck/tapedeck/node/live/internal/egress"
+	"github.com/tapedeck/tapedeck/internal/egress"
 )
 
 // PushConfig lets a node post the messages of push subscriptions. The zero value turns push off.

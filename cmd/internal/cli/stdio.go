@@ -28,6 +28,11 @@ func (s *Stdio) Notef(format string, args ...any) {
 // ErrInterrupted is what a command ends with when it is stopped before it is done.
 var ErrInterrupted = errors.New("interrupted")
 
+// ExitCode ends a command that has printed its result with this code, and without a message.
+type ExitCode int //nolint:errname // it is a result, not a failure
+
+func (c ExitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+
 // Interruptible runs what may wait for input, and stops waiting for it when ctx
 // ends: a read of a terminal or pipe ends only with its input. What runs on then
 // must harm nobody.

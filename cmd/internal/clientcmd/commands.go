@@ -33,6 +33,8 @@ type Commands struct {
 	ACL          aclCommands          `cmd:"" help:"Grant, revoke and list permissions."`
 	Quota        quotaCommands        `cmd:"" help:"Limit the throughput and connections of principals."`
 	Whoami       whoamiCmd            `cmd:"" help:"Show your principal, permissions and quota."`
+	Apply        applyCmd             `cmd:"" help:"Make topics, subscriptions, rules and quotas match YAML files."`
+	Dump         dumpCmd              `cmd:"" help:"Print topics, subscriptions, rules and quotas as a file for apply."`
 	Restore      restoreCmd           `cmd:"" help:"Restore a lost cluster from its object store into a new cluster."`
 	Bench        benchCommands        `cmd:"" help:"Benchmark a running cluster."`
 }

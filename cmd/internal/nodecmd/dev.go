@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/cmd/internal/apply"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
 	"github.com/tapedeck/tapedeck/disk/record"
@@ -26,6 +27,7 @@ type DevCmd struct {
 
 	AllowedHost []string `help:"Host names by which browsers may address the nodes, or * for all." placeholder:"HOST"`
 	PushAllow   []string `help:"${push_allow_help}" default:"loopback" placeholder:"DEST"`
+	Apply       []string `help:"Start with the resources in this YAML file or directory." placeholder:"PATH" sep:"none"`
 
 	Kafka       bool   `help:"Also serve Kafka clients, at 127.0.0.1:9092 and the next ports."`
 	KafkaListen string `help:"Kafka address of the first node; implies --kafka." placeholder:"HOST:PORT"`
@@ -55,6 +57,12 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			return err
 		}
 	}
+	var files *apply.Files
+	if len(c.Apply) > 0 {
+		if files, err = apply.Load(c.Apply, std.In); err != nil {
+			return fmt.Errorf("--apply: %w", err)
+		}
+	}
 	addresses, err := Consecutive(c.Listen, c.Nodes)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
@@ -79,7 +87,11 @@ func (c *DevCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err != nil {
 		return err
 	}
-	if err := cl.WaitReady(ctx); err != nil {
+	err = cl.WaitReady(ctx)
+	if err == nil && files != nil {
+		err = applyFiles(ctx, std, cl.Nodes[0].URL(), files)
+	}
+	if err != nil {
 		if ctx.Err() != nil {
 			return cl.Stop(c.DrainTimeout) // stopped before it was ready: no failure
 		}

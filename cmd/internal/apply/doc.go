@@ -1,0 +1,12 @@
+// Package apply makes a cluster's topics, subscriptions, rules and quotas match YAML files, and writes a
+// cluster in that form. It uses only the Go client.
+//
+// [Load] reads and checks the files. [NewPlan] compares them with the cluster, and checks all changes.
+// [Plan.Execute] makes the changes in stages, each of which needs only the earlier ones. Nothing is remembered
+// between runs: every change is one that the next comparison no longer finds, so an interrupted run can be repeated.
+//
+// Each kind of resource has a table of fields, which drives the parser, the comparison, [Dump] and [Schema].
+// A new setting needs a row there, and a line in each of that file's conversions from and to the API.
+//
+// Errors and changes never quote a push secret, or the user and query of a push URL.
+package apply

@@ -1,0 +1,142 @@
+package apply
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"unicode"
+
+	"go.yaml.in/yaml/v3"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+// Dump returns what the caller can see of the cluster as one file, without the settings that have their defaults.
+// The notes say what the file lacks.
+func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, notes []string, err error) {
+	s, err := readState(ctx, cl)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, ref := range sortedKeys(s.subscriptions) {
+		sub := s.subscriptions[ref]
+		pushNotes, err := s.referToFiles(ctx, cl, &sub)
+		if err != nil {
+			return nil, nil, err
+		}
+		s.subscriptions[ref] = sub
+		notes = append(notes, pushNotes...)
+	}
+	root := &yaml.Node{Kind: yaml.MappingNode}
+	addSection(root, &topics, sortedValues(s.topics))
+	addSection(root, &subscriptions, sortedValues(s.subscriptions))
+	if s.may(auth.Admin, "") {
+		addSection(root, &grants, grantsOf(s.rules))
+		addSection(root, &quotas, sortedValues(s.quotas))
+	} else {
+		notes = append(notes, "rules and quotas are left out, because they need the admin permission")
+	}
+	if s.withPubsubSettings > 0 {
+		notes = append(notes, fmt.Sprintf("settings that only the Pub/Sub API can change are left out (resources: %d)",
+			s.withPubsubSettings))
+	}
+	for _, ref := range sortedKeys(s.orphans) {
+		notes = append(notes, fmt.Sprintf("subscription %s is left out, because its topic was deleted", ref))
+	}
+	text, err = encode(root, asJSON)
+	return text, notes, err
+}
+
+func encode(root *yaml.Node, asJSON bool) ([]byte, error) {
+	var out bytes.Buffer
+	if asJSON {
+		var value any
+		if err := root.Decode(&value); err != nil {
+			return nil, err
+		}
+		err := cli.WriteJSON(&out, value)
+		return out.Bytes(), err
+	}
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err := errors.Join(encoder.Encode(root), encoder.Close())
+	return out.Bytes(), err
+}
+
+// referToFiles replaces a subscription's credentials, and a URL that is known only in part, by file names.
+func (s *state) referToFiles(ctx context.Context, cl *client.Client, sub *subscription) (notes []string, _ error) {
+	if sub.Push.URL == "" {
+		return nil, nil
+	}
+	base := path.Join("secrets", sub.ref)
+	if sub.signed {
+		sub.secretFile = base + ".secret"
+		notes = append(notes, fmt.Sprintf("save the push secret of %s in %s", sub.ref, sub.secretFile))
+	}
+	isPartial := !s.may(auth.Manage, sub.ref)
+	if !isPartial && sub.mayBeRestored() {
+		described, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: sub.ref})
+		if err != nil {
+			return nil, fmt.Errorf("describe subscription %s: %w", sub.ref, err)
+		}
+		status := described.GetPushStatus()
+		isPartial = strings.HasPrefix(status.GetReason(), "restored") // the API has no field for it
+		if status.GetState() == tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED {
+			notes = append(notes, fmt.Sprintf("the push state of %s is unknown; after a restore, its URL lacks the path",
+				sub.ref))
+		}
+	}
+	if url := string(sub.Push.URL); isPartial || redactURL(url) != url {
+		sub.Push.URL = ""
+		sub.urlFile = base + ".url"
+		notes = append(notes, fmt.Sprintf("save the push URL of %s in %s", sub.ref, sub.urlFile))
+	}
+	return notes, nil
+}
+
+func sortedValues[R any](m map[string]R) (values []R) {
+	for _, key := range sortedKeys(m) {
+		values = append(values, m[key])
+	}
+	return values
+}
+
+func addSection[R any](root *yaml.Node, k *kind[R], resources []R) {
+	list := &yaml.Node{Kind: yaml.SequenceNode}
+	for i := range resources {
+		item := &yaml.Node{Kind: yaml.MappingNode}
+		for _, f := range k.fields {
+			if text := f.value.get(&resources[i]); text != f.value.get(&k.defaults) {
+				item.Content = append(item.Content, plainNode(f.name), f.value.node(text))
+			}
+		}
+		list.Content = append(list.Content, item)
+	}
+	root.Content = append(root.Content, plainNode(k.section), list)
+}
+
+func plainNode(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
+
+func (s syntax) node(text string) *yaml.Node {
+	n := plainNode(text)
+	switch {
+	case s.isList:
+		n = &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+		for _, item := range splitList(text) {
+			n.Content = append(n.Content, plainNode(item))
+		}
+	case s.isText:
+		n.Tag = "!!str"
+		// Only this style keeps every character, and it shows the invisible ones.
+		if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			n.Style = yaml.DoubleQuotedStyle
+		}
+	}
+	return n
+}

@@ -1,0 +1,172 @@
+package apply
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// parser walks the syntax tree of one file and records its mistakes. It takes values as they were typed,
+// because YAML's own types would turn the name 007 into 7.
+type parser struct {
+	file, text string
+	lines      []string
+	found      *problems
+}
+
+func newParser(file, text string, found *problems) *parser {
+	return &parser{file: file, text: text, lines: strings.Split(text, "\n"), found: found}
+}
+
+func (p *parser) failf(line int, format string, args ...any) {
+	p.found.addf(source{file: p.file, line: line}, format, args...)
+}
+
+// documents returns the root of each document that is not empty.
+func (p *parser) documents() (roots []*yaml.Node) {
+	decoder := yaml.NewDecoder(strings.NewReader(p.text))
+	for {
+		var document yaml.Node
+		err := decoder.Decode(&document)
+		if errors.Is(err, io.EOF) {
+			return roots
+		}
+		if err != nil {
+			p.syntaxError(err)
+			return nil
+		}
+		if root := document.Content[0]; !isNull(root) {
+			roots = append(roots, root)
+		}
+	}
+}
+
+var (
+	libraryError = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
+	bareStar     = regexp.MustCompile(`(?m)^[^#]*: +\*\s*(?:[,}#].*)?$`)
+)
+
+// syntaxError reports an error of the YAML library, with the likely cause if that is hard to see.
+func (p *parser) syntaxError(err error) {
+	messages := []string{err.Error()}
+	if several, ok := errors.AsType[*yaml.TypeError](err); ok {
+		messages = several.Errors
+	}
+	for _, message := range messages {
+		parts := libraryError.FindStringSubmatch(message)
+		line, _ := strconv.Atoi(parts[1])
+		hint := ""
+		switch {
+		case strings.Contains(p.text, "\n\t") || strings.Contains(p.text, "\u00a0"):
+			hint = " (the file contains tabs or no-break spaces; YAML requires plain spaces)"
+		case bareStar.MatchString(p.text):
+			hint = " (write * in quotes)"
+		}
+		p.failf(line, "%s%s", parts[2], hint)
+	}
+}
+
+func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+func resolveAlias(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
+
+// entry is a key of a mapping, with its value.
+type entry struct {
+	key   string
+	line  int
+	value *yaml.Node
+}
+
+// entries returns a mapping in the order of the file, with aliases and merge keys resolved.
+func (p *parser) entries(n *yaml.Node) (entries []entry) {
+	n = resolveAlias(n)
+	if n.Kind != yaml.MappingNode {
+		p.failf(n.Line, "expected fields of the form name: value")
+		return nil
+	}
+	var values map[string]yaml.Node
+	if err := n.Decode(&values); err != nil {
+		p.syntaxError(err)
+		return nil
+	}
+	keyLines := map[string]int{}
+	for i := 0; i < len(n.Content); i += 2 {
+		key := n.Content[i]
+		keyLines[key.Value] = key.Line
+		if isNull(key) { // the library drops it
+			p.failf(key.Line, "a value has no field name")
+		}
+	}
+	for key, value := range values {
+		entries = append(entries, entry{key, cmp.Or(keyLines[key], value.Line), resolveAlias(&value)})
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(a.line-b.line, cmp.Compare(a.key, b.key)) })
+	return entries
+}
+
+func (p *parser) items(section string, n *yaml.Node) []*yaml.Node {
+	if n.Kind != yaml.SequenceNode {
+		p.failf(n.Line, `%s must be a list: begin each entry with "- ", or write [] for none`, section)
+		return nil
+	}
+	return n.Content
+}
+
+// scalar returns the text of a value.
+func (p *parser) scalar(n *yaml.Node, mayBeList bool) (string, error) {
+	switch {
+	case p.hasTag(n):
+		return "", errors.New("write a value that begins with ! in quotes")
+	case n.Kind == yaml.SequenceNode && mayBeList:
+		items := make([]string, len(n.Content))
+		for i, item := range n.Content {
+			var err error
+			if items[i], err = p.scalar(resolveAlias(item), false); err != nil {
+				return "", err
+			}
+		}
+		return strings.Join(items, ","), nil
+	case n.Kind != yaml.ScalarNode:
+		return "", errors.New("expected a single value")
+	case isNull(n):
+		return "", errors.New("has no value; omit the field for the default")
+	}
+	return n.Value, nil
+}
+
+// hasTag reports whether YAML has taken the start of a value for a type. The filter "! has(x)" would
+// then become its opposite. The library does not record that tag, so it is looked up in the text.
+func (p *parser) hasTag(n *yaml.Node) bool {
+	if n.Style&yaml.TaggedStyle != 0 {
+		return true
+	}
+	if n.Line > len(p.lines) {
+		return false
+	}
+	column := 0
+	line := p.lines[n.Line-1]
+	for offset := range line {
+		if column++; column == n.Column {
+			afterAnchor := strings.TrimPrefix(line[offset:], "&"+n.Anchor)
+			return strings.HasPrefix(strings.TrimSpace(afterAnchor), "!")
+		}
+	}
+	return false
+}
+
+func (p *parser) unknown(e entry, what string, known []string) {
+	hint := "use " + strings.Join(known, ", ")
+	if near := model.Closest(e.key, known); near != "" {
+		hint = fmt.Sprintf("did you mean %q?", near)
+	}
+	p.failf(e.line, "%q is not a %s; %s", e.key, what, hint)
+}

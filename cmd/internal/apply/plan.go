@@ -1,0 +1,153 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+)
+
+// Plan is the changes that make a cluster match the files.
+type Plan struct {
+	Changes []*Change // in the order of execution
+	Notes   []string
+	denied  problems
+}
+
+// Change creates, updates or deletes one resource.
+type Change struct {
+	Action      string       `json:"action"`
+	Kind        string       `json:"kind"`
+	Name        string       `json:"name"`
+	Differences []Difference `json:"differences,omitempty"`
+	// Losses describes what the change deletes for good. A user must confirm it.
+	Losses []string `json:"losses,omitempty"`
+
+	at    source
+	stage stage
+	// definition is the resource after the change, as a request. It is nil for a deletion.
+	definition call.Request
+	run        func(context.Context, *client.Client) (warnings []string, err error)
+}
+
+const (
+	create = "create"
+	update = "update"
+	remove = "delete"
+)
+
+// stage orders the changes. Those of one stage are independent of each other.
+type stage struct {
+	phase phase
+	step  int // see deadLetterGraph
+}
+
+type phase int
+
+// Access is added first and removed last, so that a replaced rule leaves no gap. Quotas come late, because
+// they can limit the caller itself.
+const (
+	grantRules phase = iota
+	defineTopics
+	changeSubscriptions
+	deleteTopics
+	changeQuotas
+	revokeRules
+)
+
+func compareStages(a, b stage) int {
+	return cmp.Or(cmp.Compare(a.phase, b.phase), cmp.Compare(a.step, b.step))
+}
+
+func (c *Change) subject() string { return c.Action + " " + c.Kind + " " + c.Name }
+
+// String describes the change on one line, and each difference and loss on another.
+func (c *Change) String() string {
+	lines := []string{c.subject()}
+	for _, d := range c.Differences {
+		if d.From == "" {
+			lines = append(lines, fmt.Sprintf("  %s: %s", d.Field, d.To))
+		} else {
+			lines = append(lines, fmt.Sprintf("  %s: %s -> %s", d.Field, d.From, d.To))
+		}
+	}
+	for _, loss := range c.Losses {
+		lines = append(lines, "  ! "+loss)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Lossy counts the changes that need a confirmation.
+func (p *Plan) Lossy() (n int) {
+	for _, c := range p.Changes {
+		if len(c.Losses) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// Denied lists the permissions that the caller lacks for the changes. Comparing needs fewer than executing.
+func (p *Plan) Denied() []string { return p.denied.lines() }
+
+// Check returns an error if the caller may not make all changes.
+func (p *Plan) Check() error { return p.denied.err() }
+
+type planner struct {
+	Plan
+	files *Files
+	have  *state
+	prune Scope
+	found problems
+}
+
+// NewPlan compares the files with the cluster, without changing a setting. Its error lists the reasons why the
+// cluster cannot be made to match.
+func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) (*Plan, error) {
+	have, err := readState(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	p := &planner{files: files, have: have, prune: prune}
+	p.planTopics()
+	p.planPolicy()
+	if err := p.planSubscriptions(ctx, cl); err != nil {
+		return nil, err
+	}
+	if err := p.checkCluster(ctx, cl); err != nil {
+		return nil, err
+	}
+	if len(p.found) > 0 {
+		return nil, append(p.found, p.denied...).err()
+	}
+	slices.SortFunc(p.Changes, func(a, b *Change) int {
+		return cmp.Or(compareStages(a.stage, b.stage), cmp.Compare(a.Name, b.Name))
+	})
+	return &p.Plan, nil
+}
+
+func (p *planner) add(c *Change) { p.Changes = append(p.Changes, c) }
+
+// need records a denial unless the caller has a permission.
+func (p *planner) need(c *Change, permission auth.Permission, resource string) {
+	if !p.have.may(permission, resource) {
+		p.denied.addf(c.at, "%s: principal %q lacks the %s permission on %q", c.subject(), p.have.principal, permission,
+			resource)
+	}
+}
+
+// refuseImmutable records each setting that differs although no update can change it.
+func refuseImmutable[R any](p *planner, k *kind[R], name string, have *R, want declared[R]) {
+	for _, d := range k.differences(have, &want.spec, immutable) {
+		p.found.addf(want.at.of(d.Field), "%s of %s %s is %s and cannot change to %s; keep the value, or use another name",
+			d.Field, k.noun, name, d.From, d.To)
+	}
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

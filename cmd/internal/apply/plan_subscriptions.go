@@ -1,0 +1,216 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func (p *planner) planSubscriptions(ctx context.Context, cl *client.Client) error {
+	graph := p.checkReferences()
+	hiddenDiffers, err := p.compareHiddenPush(ctx, cl)
+	if err != nil {
+		return err
+	}
+	for ref, want := range p.files.subscriptions {
+		have, exists := p.have.subscriptions[ref]
+		c := &Change{Kind: subscriptions.noun, Name: ref, at: want.at, stage: graph.stage(want.spec.topic(), false)}
+		switch {
+		case p.have.orphans[ref]:
+			p.found.addf(want.at, "subscription %s belongs to a deleted topic; delete it first", ref)
+		case exists:
+			p.updateSubscription(c, &have, want, hiddenDiffers[ref])
+		case p.have.permissions.ShowSubscription(ref):
+			p.createSubscription(c, &want.spec)
+		default: // it may exist
+			p.found.addf(want.at, "principal %q has no permission on subscription %s", p.have.principal, ref)
+		}
+	}
+	for _, ref := range sortedKeys(p.have.subscriptions) {
+		if have := p.have.subscriptions[ref]; p.prunesSubscription(ref) {
+			p.deleteSubscription(ref, graph.stage(have.topic(), true))
+		}
+	}
+	return nil
+}
+
+func (p *planner) prunesSubscription(ref string) bool {
+	_, isDeclared := p.files.subscriptions[ref]
+	return !isDeclared && p.prune.covers(ref)
+}
+
+// checkReferences checks the topics of the subscriptions that will exist, and returns their dead-letter routes.
+func (p *planner) checkReferences() *deadLetterGraph {
+	graph := newDeadLetterGraph()
+	for _, ref := range sortedKeys(p.have.subscriptions) {
+		s := p.have.subscriptions[ref]
+		if _, isDeclared := p.files.subscriptions[ref]; isDeclared || p.prunesSubscription(ref) {
+			continue
+		}
+		graph.add(&s, source{})
+		if _, exists := p.have.topics[s.DeadLetterTopic]; exists && p.prunesTopic(s.DeadLetterTopic) {
+			p.found.addf(source{}, "--prune would delete topic %s, the dead-letter topic of %s; declare it",
+				s.DeadLetterTopic, ref)
+		}
+	}
+	for _, ref := range sortedKeys(p.files.subscriptions) {
+		d := p.files.subscriptions[ref]
+		graph.add(&d.spec, d.at.of("dead-letter-topic"))
+		p.checkTopicExists(d.at.of("name"), d.spec.topic())
+		if d.spec.DeadLetterTopic != "" {
+			p.checkTopicExists(d.at.of("dead-letter-topic"), d.spec.DeadLetterTopic)
+		}
+	}
+	graph.rank(func(at source, cycle []string) {
+		p.found.addf(at, "dead-letter-topic would create a cycle: %s", strings.Join(cycle, " -> "))
+	})
+	return graph
+}
+
+func (p *planner) checkTopicExists(at source, name string) {
+	_, isDeclared := p.files.topics[name]
+	_, exists := p.have.topics[name]
+	switch {
+	case isDeclared:
+	case exists && p.prunesTopic(name):
+		p.found.addf(at, "--prune would delete topic %s, which this subscription needs; declare it", name)
+	case !exists && p.have.permissions.ShowTopic(name):
+		hint := ""
+		const mostHints = 10 // each compares the name with all topics
+		if len(p.found) < mostHints {
+			if near := model.Closest(name, append(sortedKeys(p.files.topics), sortedKeys(p.have.topics)...)); near != "" {
+				hint = fmt.Sprintf("; did you mean %q?", near)
+			}
+		}
+		p.found.addf(at, "topic %s is neither in the files nor in the cluster%s", name, hint)
+	}
+}
+
+// compareHiddenPush returns the subscriptions whose push settings look like those in the files, and are not.
+func (p *planner) compareHiddenPush(ctx context.Context, cl *client.Client) (map[string]bool, error) {
+	refs := sortedKeys(p.files.subscriptions)
+	differs := make([]bool, len(refs))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentRequests)
+	for i, ref := range refs {
+		want := p.files.subscriptions[ref]
+		have, exists := p.have.subscriptions[ref]
+		if !exists || have.Push.URL == "" || want.spec.Push.URL == "" {
+			continue
+		}
+		// Without manage, the URL is hidden too.
+		isHidden := !p.have.may(auth.Manage, ref) || (want.spec.pushUpdate(&have) == nil && have.hasHiddenPush())
+		if !isHidden {
+			continue
+		}
+		if lacks := p.lacksForCreation(&have); len(lacks) > 0 {
+			p.found.addf(want.at, "comparing the push settings of %s needs the %s permission on %q", ref,
+				lacks[0].Permission, lacks[0].Resource)
+			continue
+		}
+		group.Go(func() (err error) {
+			if differs[i], err = have.hiddenPushDiffers(ctx, cl, want.spec.Push.Secret); err != nil {
+				return fmt.Errorf("%s: compare the push settings of %s: %w", want.at, ref, err)
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	byRef := map[string]bool{}
+	for i, ref := range refs {
+		byRef[ref] = differs[i]
+	}
+	return byRef, err
+}
+
+func (p *planner) lacksForCreation(s *subscription) auth.Rules {
+	return p.lacks(s, s.DeadLetterTopic != "", s.Push.URL != "")
+}
+
+// lacks returns the permissions that the caller needs and does not have to change a subscription, including
+// its dead letters or its push requests. It follows core/internal/authz.
+func (p *planner) lacks(s *subscription, changesDeadLetters, changesPush bool) (missing auth.Rules) {
+	need := func(permission auth.Permission, resource string) {
+		if !p.have.may(permission, resource) {
+			missing = append(missing, auth.Rule{Permission: permission, Resource: resource})
+		}
+	}
+	need(auth.Manage, s.ref)
+	if changesDeadLetters || changesPush {
+		need(auth.Consume, s.ref)
+	}
+	if changesDeadLetters {
+		need(auth.Publish, s.DeadLetterTopic)
+	}
+	return missing
+}
+
+func (p *planner) addSubscriptionChange(c *Change, missing auth.Rules) {
+	for _, r := range missing {
+		p.need(c, r.Permission, r.Resource)
+	}
+	p.add(c)
+}
+
+func (p *planner) createSubscription(c *Change, want *subscription) {
+	c.Action = create
+	c.Differences = subscriptions.initialSettings(want)
+	if want.signed {
+		c.Differences = append(c.Differences, Difference{Field: "push-secret-file", To: signedText(true)})
+	}
+	c.definition = want.request()
+	c.run = want.create
+	p.addSubscriptionChange(c, p.lacksForCreation(want))
+}
+
+func (p *planner) updateSubscription(c *Change, have *subscription, d declared[subscription], hiddenDiffers bool) {
+	refuseImmutable(p, &subscriptions, have.ref, have, d)
+	want := d.spec.reachableFrom(have)
+	if err := want.validate(); err != nil {
+		p.found = append(p.found, subscriptions.refusal(d.at, err))
+	}
+	req := want.updateRequest(have)
+	c.Differences = subscriptions.differences(have, &want, setting)
+	switch {
+	case want.signed != have.signed:
+		c.Differences = append(c.Differences,
+			Difference{"push-secret-file", signedText(have.signed), signedText(want.signed)})
+	case hiddenDiffers && want.signed:
+		c.Differences = append(c.Differences, Difference{"push-secret-file", "another secret", "this secret"})
+	case hiddenDiffers:
+		c.Differences = append(c.Differences, Difference{"push-url", "restored", redactURL(string(want.Push.URL))})
+	}
+	if len(c.Differences) == 0 {
+		return
+	}
+	if hiddenDiffers {
+		req.Push = want.pushConfig(have.mayBeRestored())
+	}
+	c.Action = update
+	c.Losses = want.losses(have)
+	c.definition = want.request()
+	c.run = func(ctx context.Context, cl *client.Client) ([]string, error) {
+		resp, err := cl.UpdateSubscription(ctx, req)
+		return resp.GetWarnings(), err
+	}
+	reroutes := req.Filter != nil || req.MaxDeliveryAttempts != nil || req.DeadLetterTopic != nil
+	changesDeadLetters := want.DeadLetterTopic != "" && reroutes
+	changesPush := want.Push.URL != "" && (req.Push != nil || req.Filter != nil)
+	p.addSubscriptionChange(c, p.lacks(&want, changesDeadLetters, changesPush))
+}
+
+func (p *planner) deleteSubscription(ref string, at stage) {
+	c := &Change{Action: remove, Kind: subscriptions.noun, Name: ref, stage: at,
+		Losses: []string{"deletes its cursors and snapshots"},
+		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
+			return nil, cl.DeleteSubscription(ctx, ref)
+		}}
+	p.need(c, auth.Manage, ref)
+	p.add(c)
+}

@@ -1,0 +1,300 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/livetest"
+)
+
+// user is a client of a test cluster.
+type user struct {
+	*client.Client
+	t         *testing.T
+	addresses []string
+}
+
+// startCluster starts a node with authentication, and returns its admin.
+func startCluster(t *testing.T) user {
+	token := strings.Repeat("a", 32)
+	file := filepath.Join(directory(t, "token", token), "token")
+	cluster := livetest.StartWith(t, 1, livetest.Options{Configure: func(c *live.Config) {
+		c.Auth = &live.AuthConfig{AdminTokenFile: file}
+		c.Push.Allow = []string{"127.0.0.1"}
+	}})
+	return user{t: t, addresses: cluster.Addresses()}.with(token)
+}
+
+func (u user) with(token string) user {
+	var err error
+	u.Client, err = client.New(client.Config{Addresses: u.addresses, Token: token})
+	must(u.t, err)
+	u.t.Cleanup(u.Close)
+	return u
+}
+
+func (u user) as(principal string) user {
+	resp, err := u.CreateToken(u.t.Context(), &tapedeckv1.CreateTokenRequest{Principal: principal})
+	must(u.t, err)
+	return u.with(resp.GetSecret())
+}
+
+func (u user) plan(text string, prune ...string) (*Plan, error) {
+	u.t.Helper()
+	files, err := load(u.t, text)
+	must(u.t, err)
+	return NewPlan(u.t.Context(), u.Client, files, prune)
+}
+
+func (u user) execute(plan *Plan) {
+	u.t.Helper()
+	must(u.t, plan.Execute(u.t.Context(), u.Client, func(*Change, []string) {}))
+}
+
+func (u user) wantNoChanges(plan *Plan, err error) {
+	u.t.Helper()
+	must(u.t, err)
+	if len(plan.Changes) > 0 {
+		u.t.Fatalf("changes remain:\n%v", plan.Changes)
+	}
+}
+
+// apply returns the changes that it has made, after which there must be no more.
+func (u user) apply(text string, prune ...string) string {
+	u.t.Helper()
+	plan, err := u.plan(text, prune...)
+	must(u.t, err)
+	u.execute(plan)
+	u.wantNoChanges(u.plan(text, prune...))
+	var changes []string
+	for _, c := range plan.Changes {
+		changes = append(changes, c.String())
+	}
+	return strings.Join(changes, "\n")
+}
+
+func (u user) dump() string {
+	u.t.Helper()
+	text, _, err := Dump(u.t.Context(), u.Client, false)
+	must(u.t, err)
+	return string(text)
+}
+
+func wantText(t *testing.T, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+const hook = "http://127.0.0.1:1" // the topics are empty, so nothing is posted
+
+func TestNothingChangesUnlessEverythingCan(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`
+topics: [{name: a, replicas: 1, partitions: 2, owner: ann}, {name: b, replicas: 1}]
+subscriptions: [{name: a/s, max-attempts: 2, dead-letter-topic: b}]`)
+	before := admin.dump()
+	tooMany := ""
+	for i := range 257 {
+		tooMany += fmt.Sprintf("- {principal: p, permissions: publish, resource: t%03d}\n", i)
+	}
+	_, err := admin.plan(`topics:
+- {name: new, replicas: 1}
+- {name: a, replicas: 1}
+- {name: wide, replicas: 3}
+subscriptions:
+- {name: a/s, mode: shared, from: latest, max-attempts: 2, dead-letter-topic: b}
+- {name: b/s, max-attempts: 2, dead-letter-topic: a}
+- {name: nwe/s}
+- {name: new/s, mode: shared, push-url: "http://127.0.0.2:1/"}
+rules:
+`+tooMany, "*")
+	wantError(t, err, "a.yaml:3: owner of topic a is ann and cannot change", "a.yaml:3: partitions of topic a is 2",
+		"a.yaml:4: topic wide needs 3 nodes", "a.yaml:6: mode of subscription a/s is ordered", "a.yaml:6: from of",
+		"a.yaml:6: --prune would delete topic b", "a.yaml:7: dead-letter-topic would create a cycle: a -> b -> a",
+		"a.yaml:8: topic nwe is neither", "a.yaml:9: --push-allow", "a.yaml:267: the cluster has reached its limit of 256")
+	_, err = admin.plan("topics: []", "b*")
+	wantError(t, err, "topic b, the dead-letter topic of a/s")
+	wantText(t, admin.dump(), before)
+}
+
+func TestDeadLetterRoutesCanBeReversed(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	const head = "topics: [{name: a, replicas: 1}, {name: b, replicas: 1}]\nsubscriptions: "
+	admin.apply(head + "[{name: a/s}, {name: b/s, max-attempts: 1, dead-letter-topic: a}]")
+	for _, c := range []struct{ subscriptions, first string }{
+		{"[{name: a/s, max-attempts: 1, dead-letter-topic: b}, {name: b/s}]", "update subscription b/s"},
+		{"[{name: b/s, max-attempts: 1, dead-letter-topic: a}]", "delete subscription a/s"},
+	} {
+		if changes := admin.apply(head+c.subscriptions, "*"); !strings.HasPrefix(changes, c.first) {
+			t.Errorf("the changes do not begin with %s:\n%s", c.first, changes)
+		}
+	}
+}
+
+func TestPruningStaysWithinItsPrefix(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`
+topics: [{name: g.a, replicas: 1}, {name: g.b, replicas: 1}, {name: h, replicas: 1}]
+subscriptions: [{name: g.a/s}, {name: g.b/s}, {name: h/g.s}]
+rules:
+- {principal: g.p, permissions: admin}
+- {principal: p, permissions: consume, resource: g.*}
+- {principal: p, permissions: consume, resource: "group:g.x"}
+- {principal: p, permissions: consume, resource: "*"}
+quotas: [{principal: g.p, connections: 100}]`)
+	const kept = "topics: [{name: g.a, replicas: 1}]\n"
+	wantText(t, admin.apply(kept+"rules: []\nquotas: []"), "")
+	wantText(t, admin.apply(kept, "g*"), `delete subscription g.a/s
+  ! deletes its cursors and snapshots
+delete subscription g.b/s
+  ! deletes its cursors and snapshots
+delete topic g.b
+  ! deletes its messages`)
+	wantText(t, admin.apply(kept+"rules: []\nquotas: []", "g*"), "delete rule p consume g.*")
+	wantText(t, admin.apply("rules: []", "group:*"), "delete rule p consume group:g.x")
+	_, err := admin.as("g.p").plan("rules: []", "*")
+	wantError(t, err, `would revoke the admin permission of "g.p"`)
+	admin.apply("rules: []\nquotas: []", "*")
+	wantText(t, admin.dump(), "topics: []\nsubscriptions: []\nrules: []\nquotas: []\n")
+}
+
+func TestLossesAreRecognized(t *testing.T) {
+	for _, c := range []struct{ have, want, loss string }{
+		{"retention: 30d", "", "older than 7d"},
+		{"", "retention: 30d", ""},
+		{"", "retention-bytes: 1GiB", "beyond a size of 1GiB"},
+		{"retention-bytes: 1GiB", "", ""},
+		{"", "cleanup: compact", "all but the latest"},
+		{"cleanup: compact", "", "older than 7d"},
+		{"cleanup: compact", "cleanup: 'compact,delete'", "older than 7d"},
+		{"cleanup: compact", "cleanup: compact, retention: 1h", ""},
+		{"cleanup: compact", "cleanup: compact, tombstone-retention: 1h", "sooner"},
+		{"cleanup: compact, min-compaction-lag: 1h", "cleanup: compact", "sooner"},
+		{"replicas: 5", "", "replicas"},
+		{"", "local-retention: 1h", ""},
+	} {
+		files, err := load(t, fmt.Sprintf("topics: [{name: have, %s}, {name: want, %s}]", c.have, c.want))
+		must(t, err)
+		have, want := files.topics["have"].spec, files.topics["want"].spec
+		got := strings.Join(want.losses(&have), "; ")
+		if !strings.Contains(got, c.loss) || (got == "") != (c.loss == "") {
+			t.Errorf("from {%s} to {%s}: the losses are %q, want %q", c.have, c.want, got, c.loss)
+		}
+	}
+}
+
+func TestATeamAppliesItsOwnFiles(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`
+topics: [{name: other, replicas: 1}]
+rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: ci, permissions: monitor}]`)
+	team := admin.as("team")
+	const own = "topics: [{name: team-a.t, replicas: 1}, {name: team-a.dead, replicas: 1}]\nsubscriptions:\n"
+	team.apply(own+"- {name: team-a.t/old}", "team-a.*")
+	team.apply(own+"- {name: team-a.t/s}", "*")
+	team.wantNoChanges(team.plan(team.dump(), "*"))
+	_, err := team.plan("topics: [{name: other, replicas: 1}]\nquotas: []")
+	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other", "a.yaml:2: principal \"team\" lacks")
+
+	const deadLetters = own + "- {name: team-a.t/s, max-attempts: 3, dead-letter-topic: team-a.dead"
+	plan, err := team.plan(deadLetters + "}")
+	must(t, err)
+	wantError(t, plan.Execute(t.Context(), team.Client, nil), `consume permission on "team-a.t/s"`,
+		`publish permission on "team-a.dead"`)
+	// Once an admin has set them up, other settings need only manage.
+	admin.apply(deadLetters + "}")
+	team.apply(deadLetters + ", ack-deadline: 1m}")
+
+	plan, err = admin.as("ci").plan(deadLetters + "}")
+	must(t, err)
+	if len(plan.Changes) != 1 || len(plan.Denied()) != 1 {
+		t.Errorf("a monitor finds the changes %v and the denials %v", plan.Changes, plan.Denied())
+	}
+}
+
+// The planner's copy of the permission rules must agree with the broker's.
+func TestDenialsAreThoseOfTheBroker(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`
+topics: [{name: t, replicas: 1}, {name: dead, replicas: 1}]
+rules:
+- {principal: manager, permissions: manage, resource: t}
+- {principal: consumer, permissions: [manage, consume], resource: t}`)
+	const (
+		deadLetters = "max-attempts: 3, dead-letter-topic: dead"
+		push        = "push-url: '" + hook + "/a'"
+		filter      = ", filter: has(attributes.a)"
+	)
+	for _, u := range []user{admin.as("manager"), admin.as("consumer")} {
+		for _, c := range [][2]string{
+			{"", deadLetters}, {deadLetters, ""}, {deadLetters, deadLetters + filter},
+			{deadLetters, deadLetters + ", limit: 1"},
+			{"", push}, {push, ""}, {push, push + filter}, {push, push + ", limit: 1"}, {push, push + ", push-format: raw"},
+		} {
+			admin.apply("subscriptions: [{name: t/s, mode: shared, " + c[0] + "}]")
+			plan, err := u.plan("subscriptions: [{name: t/s, mode: shared, " + c[1] + "}]")
+			must(t, err)
+			if _, err := plan.Changes[0].run(t.Context(), u.Client); (err == nil) != (plan.Check() == nil) {
+				t.Errorf("from {%s} to {%s}: the plan says %v, the broker %v", c[0], c[1], plan.Check(), err)
+			}
+		}
+	}
+}
+
+func TestSecretsAreComparedAndNeverShown(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`rules:
+- {principal: team, permissions: [manage, consume], resource: t}
+- {principal: ci, permissions: monitor}`)
+	const head = "topics: [{name: t, replicas: 1}]\nsubscriptions:\n- {name: t/s, mode: shared, " +
+		"push-url: 'http://u:hunter2@127.0.0.1:1/a?key=hunter2'"
+	shown := admin.as("team").apply(head + ", push-secret-file: secret}")
+	wantText(t, admin.apply(head+", push-secret-file: other}"),
+		"update subscription t/s\n  push-secret-file: another secret -> this secret")
+	list, err := admin.ListSubscriptions(t.Context(), "t")
+	must(t, err)
+	wantText(t, list[0].GetPush().GetPrincipal(), "team")
+	shown += admin.dump()
+	if strings.Contains(shown, "hunter2") || strings.Contains(shown, "whsec_") {
+		t.Errorf("a credential is shown:\n%s", shown)
+	}
+	wantText(t, admin.apply(head+"}"), "update subscription t/s\n  push-secret-file: signed -> unsigned")
+
+	// A monitor sees only the origin, which a dump must not present as the URL.
+	ci := admin.as("ci")
+	if dump := ci.dump(); !strings.Contains(dump, "push-url-file: secrets/t/s.url") {
+		t.Errorf("a monitor's dump is\n%s", dump)
+	}
+	_, err = ci.plan(head + "}")
+	wantError(t, err, "comparing the push settings of t/s needs the manage permission")
+}
+
+func TestExecutionStopsAtAFailure(t *testing.T) {
+	var made []string
+	change := func(name string, step int, err error) *Change {
+		return &Change{Action: create, Kind: "topic", Name: name, at: source{file: "a.yaml", line: 7},
+			stage: stage{step: step},
+			run:   func(context.Context, *client.Client) ([]string, error) { return nil, err }}
+	}
+	plan := Plan{Changes: []*Change{change("a", 0, nil), change("b", 1, context.DeadlineExceeded), change("c", 2, nil)}}
+	err := plan.Execute(t.Context(), nil, func(c *Change, _ []string) { made = append(made, c.Name) })
+	wantError(t, err, "a.yaml:7: create topic b: ", "stopped after 1 of 3 changes")
+	if !slices.Equal(made, []string{"a"}) {
+		t.Errorf("made %v", made)
+	}
+}

@@ -1,0 +1,66 @@
+package apply
+
+import (
+	"context"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+func (p *planner) planTopics() {
+	for name, want := range p.files.topics {
+		have, exists := p.have.topics[name]
+		switch {
+		case exists:
+			p.updateTopic(&have, want)
+		case p.have.permissions.ShowTopic(name):
+			p.addTopicChange(&Change{Action: create, Name: name, Differences: topics.initialSettings(&want.spec),
+				at: want.at, stage: stage{phase: defineTopics}, definition: want.spec.request(), run: want.spec.create})
+		default: // it may exist
+			p.found.addf(want.at, "principal %q has no permission on topic %s", p.have.principal, name)
+		}
+	}
+	for _, name := range sortedKeys(p.have.topics) {
+		if p.prunesTopic(name) {
+			p.deleteTopic(name)
+		}
+	}
+}
+
+func (p *planner) addTopicChange(c *Change) {
+	c.Kind = topics.noun
+	p.need(c, auth.Manage, c.Name)
+	p.add(c)
+}
+
+func (p *planner) prunesTopic(name string) bool {
+	_, isDeclared := p.files.topics[name]
+	return !isDeclared && p.prune.covers(name)
+}
+
+func (p *planner) updateTopic(have *topic, d declared[topic]) {
+	refuseImmutable(p, &topics, have.name, have, d)
+	if d.spec.partitions < have.partitions {
+		p.found.addf(d.at.of("partitions"), "partitions of topic %s is %d and cannot be lowered to %d", have.name,
+			have.partitions, d.spec.partitions)
+	}
+	want := d.spec.reachableFrom(have)
+	differences := topics.differences(have, &want, setting)
+	if len(differences) == 0 {
+		return
+	}
+	p.addTopicChange(&Change{Action: update, Name: have.name, Differences: differences, Losses: want.losses(have),
+		at: d.at, stage: stage{phase: defineTopics}, definition: want.request(),
+		run: func(ctx context.Context, cl *client.Client) ([]string, error) { return want.update(ctx, cl, have) }})
+}
+
+func (p *planner) deleteTopic(name string) {
+	p.addTopicChange(&Change{Action: remove, Name: name, Losses: []string{"deletes its messages"},
+		stage: stage{phase: deleteTopics},
+		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
+			// Without force, the topic stays if it has a use that the plan does not know of.
+			_, err := cl.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: name})
+			return nil, err
+		}})
+}

@@ -1,0 +1,162 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+var pushFormat = choice(map[string]model.PushFormat{
+	"json": model.PushJSON, "raw": model.PushRaw, "pubsub": model.PushPubSub, "pubsub-metadata": model.PushPubSubMetadata,
+})
+
+// redactURL hides the user and the query, as tapedeck subscription get does.
+func redactURL(text string) string {
+	u, err := url.Parse(text)
+	switch {
+	case err != nil:
+		return "(invalid)"
+	case u.User == nil && u.RawQuery == "":
+		return text
+	}
+	if u.User != nil {
+		u.User = url.User("...")
+	}
+	if u.RawQuery != "" {
+		u.RawQuery = "..."
+	}
+	return u.String()
+}
+
+// loadPush reads the files that the push fields name, and checks what the broker's validation does not.
+func (s *subscription) loadPush(at source, found *problems) {
+	read := func(field, path string) string {
+		content, err := readCredential(filepath.Dir(at.file), path)
+		if err != nil {
+			found.addf(at.of(field), "%s: %v", field, err)
+		}
+		return content
+	}
+	switch {
+	case at.has("push-url-file") && at.has("push-url"):
+		found.addf(at.of("push-url-file"), "push-url-file cannot be combined with push-url")
+	case at.has("push-url-file"):
+		s.Push.URL = model.PushURL(read("push-url-file", s.urlFile))
+		at.lines["push-url"] = at.lines["push-url-file"]
+	case s.Push.URL == "":
+		for _, field := range []string{"push-format", "push-secret-file", "push-concurrency"} {
+			if at.has(field) {
+				found.addf(at.of(field), "%s requires push-url", field)
+			}
+		}
+		return
+	}
+	if at.has("push-secret-file") {
+		s.Push.Secret = model.PushSecret(read("push-secret-file", s.secretFile))
+		s.signed = true
+	}
+	if s.Push.Secret == model.NoSecret {
+		found.addf(at.of("push-secret-file"), "push-secret-file does not contain a whsec_ secret")
+	}
+	if _, err := url.Parse(string(s.Push.URL)); err != nil || s.Push.URL == model.NoPush {
+		found.addf(at.of("push-url"), "push-url is not a valid URL")
+	}
+}
+
+// readCredential returns the words of a file, separated by one space. A relative path starts at dir.
+func readCredential(dir, path string) (string, error) {
+	if path == "" || strings.HasPrefix(path, "whsec_") || strings.Contains(path, "://") {
+		return "", errors.New("give the name of a file, not its content")
+	}
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	file, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("%s does not exist", path)
+	}
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+	content, err := input.ReadAll(file)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	words := strings.Fields(content)
+	if len(words) == 0 {
+		return "", fmt.Errorf("%s is empty", path)
+	}
+	return strings.Join(words, " "), nil
+}
+
+// pushConfig names every setting, because a subscription without a URL can hold earlier ones that the API hides.
+func (s *subscription) pushConfig(withURL bool) *tapedeckv1.PushConfig {
+	config := &tapedeckv1.PushConfig{
+		Format:        tapedeckv1.PushFormat(s.Push.Format),
+		Concurrency:   s.Push.Concurrency,
+		SigningSecret: new(string(s.Push.Secret)),
+	}
+	if withURL {
+		config.Url = new(string(s.Push.URL))
+	}
+	return config
+}
+
+// pushUpdate returns nil if the settings that the API shows are the same.
+func (s *subscription) pushUpdate(have *subscription) *tapedeckv1.PushConfig {
+	visible := s.Push
+	visible.Secret = ""
+	switch {
+	case visible == have.Push && s.signed == have.signed:
+		return nil
+	case s.Push.URL == "":
+		return &tapedeckv1.PushConfig{Url: new("")}
+	}
+	// Setting the URL makes the caller the push principal, so it is left out if possible.
+	return s.pushConfig(s.Push.URL != have.Push.URL || have.mayBeRestored())
+}
+
+// mayBeRestored reports whether the URL could be what a backup keeps of it. A restored subscription posts
+// nothing until its URL is set again, even to the same value.
+func (s *subscription) mayBeRestored() bool {
+	return s.Push.URL != "" && s.Push.URL == s.Push.URL.Origin()
+}
+
+// hasHiddenPush reports whether two subscriptions that look like s can still differ.
+func (s *subscription) hasHiddenPush() bool { return s.signed || s.mayBeRestored() }
+
+// hiddenPushDiffers compares an existing subscription's secret, which no call returns, and finds out whether it
+// is restored. It repeats the creation, which succeeds only if the subscription has exactly these settings.
+func (s subscription) hiddenPushDiffers(ctx context.Context, cl *client.Client, secret model.PushSecret) (bool, error) {
+	s.Push.Secret = secret
+	_, err := s.create(ctx, cl)
+	if hasCode(err, connect.CodeAlreadyExists) {
+		return true, nil
+	}
+	return false, err
+}
+
+func hasCode(err error, code connect.Code) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == code
+}
+
+func signedText(signed bool) string {
+	if signed {
+		return "signed"
+	}
+	return "unsigned"
+}

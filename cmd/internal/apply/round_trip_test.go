@@ -1,0 +1,227 @@
+package apply
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/livetest"
+)
+
+var seeds = flag.Uint64("seeds", 1, "number of seeds for TestRoundTrip")
+
+// drawing creates resources with random settings through the API, without this package's conversions.
+type drawing struct {
+	*rand.Rand            // for settings
+	fixed      *rand.Rand // for what cannot change
+	user
+	files []string // the credentials, where a dump expects them
+}
+
+func oneOf[V any](r *rand.Rand, values ...V) V { return values[r.IntN(len(values))] }
+
+// awkward are names that YAML would take for something else.
+var awkward = []string{
+	"007", "1e3", "true", "null", "no", "0x1f", "1_000", "2026-01-01", "-", ".inf", "1.10", "Mixed.Case",
+}
+
+// duration returns nil, a bound, or a time between them that is round or not.
+func (d *drawing) duration(least, most time.Duration) *durationpb.Duration {
+	between := least + time.Duration(d.Int64N(int64(most-least)+1))
+	round := max(least, between.Truncate(oneOf(d.Rand, time.Second, time.Hour, 24*time.Hour)))
+	return oneOf(d.Rand, nil, nil, durationpb.New(oneOf(d.Rand, least, most)), durationpb.New(between),
+		durationpb.New(round))
+}
+
+func (d *drawing) size() uint64 {
+	return oneOf(d.Rand, 0, 0, d.Uint64N(math.MaxUint64), d.Uint64N(1<<20)<<d.IntN(45))
+}
+
+func (d *drawing) topic(name string, round uint32) {
+	req := &tapedeckv1.CreateTopicRequest{
+		Name: name, Partitions: 1 + round*d.fixed.Uint32N(2), Replicas: oneOf[uint32](d.Rand, 1, 1, 1, 3),
+		Owner: oneOf(d.fixed, "", "ann@example.com", " a: b #c ", "two\nlines\r\n", "\t!é\u0085\u2028\u00a0\ufeff", "~", "<<",
+			"'\"", "! x", "&a", "- [", strings.Repeat("long text ", 12), oneOf(d.fixed, awkward...)),
+		RetentionTime: d.duration(time.Second, math.MaxInt64), RetentionBytes: d.size(),
+		MaxMessageBytes: oneOf(d.Rand, 0, 1<<10, 10<<20, 1<<10+d.Uint32N(1<<20)),
+	}
+	if req.RetentionTime != nil {
+		req.LocalRetentionTime = d.duration(time.Second, req.GetRetentionTime().AsDuration())
+	}
+	if d.IntN(2) == 0 {
+		req.Cleanup = &tapedeckv1.Cleanup{
+			Policy: tapedeckv1.CleanupPolicy(d.IntN(4)), TombstoneRetention: d.duration(1, math.MaxInt64),
+			MinCompactionLag: d.duration(0, time.Hour), MaxCompactionLag: d.duration(time.Hour, math.MaxInt64),
+		}
+	}
+	_, err := d.CreateTopic(d.t.Context(), req)
+	must(d.t, err)
+}
+
+func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
+	req := &tapedeckv1.CreateSubscriptionRequest{
+		Topic: topic, Name: name, Mode: tapedeckv1.Mode(1 + d.fixed.IntN(2)),
+		AckDeadline: d.duration(time.Second, 10*time.Minute), SessionTimeout: d.duration(time.Second, 10*time.Minute),
+		MaxInFlightPerMember: oneOf(d.Rand, 0, d.Uint32N(1e6)), MaxInFlight: oneOf(d.Rand, 0, d.Uint32N(1e6)),
+		ExpireWhenUnusedIn: d.duration(time.Hour, math.MaxInt64-1), StuckAfter: d.duration(time.Second, 7*24*time.Hour),
+		CircuitBreaker: d.IntN(2) == 0,
+		Filter: oneOf(d.Rand, "", "", "true", "!has(attributes.a)", "! has(attributes.a)", `attributes.a == "x: #y"`,
+			"has(attributes.a)\n  && has(attributes.b)\n"),
+	}
+	backoff := oneOf(d.Rand, 10*time.Millisecond, time.Second, 10*time.Minute)
+	req.MinBackoff, req.MaxBackoff = d.duration(time.Millisecond, backoff), d.duration(backoff, time.Hour)
+	at := timestamppb.New(time.Unix(d.fixed.Int64N(2e9)-1e8, oneOf(d.fixed, 0, d.fixed.Int64N(1e9))))
+	switch d.fixed.IntN(4) {
+	case 0:
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
+	case 1:
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_Time{Time: at}
+	case 2:
+		req.Start = &tapedeckv1.CreateSubscriptionRequest_EventTime{EventTime: at}
+	}
+	if len(deadLetterTopics) > 0 && d.IntN(2) == 0 {
+		req.MaxDeliveryAttempts, req.DeadLetterTopic = 1+d.Uint32N(1000), oneOf(d.Rand, deadLetterTopics...)
+	}
+	if req.GetMode() == tapedeckv1.Mode_MODE_SHARED {
+		req.KeyOrdered = d.fixed.IntN(2) == 0
+		if d.IntN(4) > 0 {
+			req.Push = &tapedeckv1.PushConfig{
+				Url:           new(hook + oneOf(d.Rand, "", "/a", "/b?key=1")),
+				SigningSecret: new(oneOf(d.Rand, "", secret, secret+" "+otherSecret)),
+				Format:        tapedeckv1.PushFormat(d.IntN(5)), Concurrency: oneOf(d.Rand, 0, d.Uint32N(257)),
+			}
+			base := "secrets/" + topic + "/" + name
+			d.files = append(d.files, base+".url", req.GetPush().GetUrl(), base+".secret", req.GetPush().GetSigningSecret())
+		}
+	}
+	_, err := d.CreateSubscription(d.t.Context(), req)
+	must(d.t, err)
+}
+
+func (d *drawing) policy() {
+	for range 10 {
+		principal := oneOf(d.Rand, "007", "true", "cert:CN=a, O=b", "oidc:a|b #c", "team")
+		rule := &tapedeckv1.Rule{Principal: principal, Permission: tapedeckv1.Permission(1 + d.IntN(5))}
+		switch rule.GetPermission() {
+		case tapedeckv1.Permission_PERMISSION_PUBLISH:
+			rule.Resource = oneOf(d.Rand, "*", "a.*", oneOf(d.Rand, awkward...))
+		case tapedeckv1.Permission_PERMISSION_CONSUME, tapedeckv1.Permission_PERMISSION_MANAGE:
+			rule.Resource = oneOf(d.Rand, "*", "a.*", "a/b", "group:a b*")
+		default:
+		}
+		must(d.t, d.GrantPermission(d.t.Context(), rule))
+		if d.IntN(2) == 0 {
+			must(d.t, d.SetQuota(d.t.Context(), &tapedeckv1.Quota{Principal: oneOf(d.Rand, "*", principal),
+				PublishBytesPerSecond: d.size(), ConsumeBytesPerSecond: d.size(), Connections: oneOf(d.Rand, 0, d.Uint32())}))
+		}
+	}
+}
+
+// draw replaces the cluster's resources. The rounds of a seed agree on everything that cannot change.
+func draw(u user, seed uint64, round uint32) (credentials []string) {
+	u.apply("rules: []\nquotas: []", "*")
+	d := drawing{Rand: rand.New(rand.NewPCG(seed, uint64(round))), user: u}
+	var created []string
+	for _, i := range d.Perm(len(awkward))[2:] {
+		d.fixed = rand.New(rand.NewPCG(seed, uint64(100+i)))
+		d.topic(awkward[i], round)
+		for j := range 1 + d.IntN(3) {
+			d.subscription(awkward[i], awkward[j], created)
+		}
+		created = append(created, awkward[i])
+	}
+	d.policy()
+	return d.files
+}
+
+// definitions returns what the API lists, without the values that the cluster chooses.
+func (u user) definitions() (all []proto.Message) {
+	allTopics, err := u.ListTopics(u.t.Context())
+	must(u.t, err)
+	for _, t := range allTopics {
+		t.TopicId, t.CreateTime = 0, nil
+		if proto.Equal(t.GetCleanup(), &tapedeckv1.Cleanup{Policy: 1, TombstoneRetention: durationpb.New(24 * time.Hour)}) {
+			t.Cleanup = nil
+		}
+		all = append(all, t)
+	}
+	allSubscriptions, err := u.ListSubscriptions(u.t.Context(), "")
+	must(u.t, err)
+	for _, s := range allSubscriptions {
+		s.SubscriptionId, s.CreateTime = 0, nil
+		all = append(all, s)
+	}
+	rules, err := u.ListRules(u.t.Context(), "")
+	must(u.t, err)
+	allQuotas, err := u.ListQuotas(u.t.Context())
+	must(u.t, err)
+	return append(all, &tapedeckv1.ListRulesResponse{Rules: rules}, &tapedeckv1.ListQuotasResponse{Quotas: allQuotas})
+}
+
+func startThreeNodes(t *testing.T) user {
+	cluster := livetest.StartWith(t, 3, livetest.Options{Configure: func(c *live.Config) {
+		c.Push.Allow = []string{"127.0.0.1"}
+	}})
+	return user{t: t, addresses: cluster.Addresses()}.with("")
+}
+
+// TestRoundTrip dumps random resources and applies them to an empty cluster. It then draws them again, and
+// applies the new dump over the old one. Each apply is interrupted once.
+func TestRoundTrip(t *testing.T) {
+	t.Parallel()
+	original, duplicate := startThreeNodes(t), startThreeNodes(t)
+	var dumps strings.Builder
+	for seed := range *seeds {
+		duplicate.apply("rules: []\nquotas: []", "*")
+		for round := range uint32(2) {
+			t.Logf("seed %d, round %d", seed, round)
+			credentials := draw(original, seed, round)
+			dump := original.dump()
+			dumps.WriteString(dump)
+			files, err := Load([]string{directory(t, append(credentials, "dump.yaml", dump)...)}, nil)
+			must(t, err)
+			original.wantNoChanges(NewPlan(t.Context(), original.Client, files, Scope{"*"}))
+
+			for _, percent := range []int{rand.New(rand.NewPCG(seed, 0)).IntN(100), 100} {
+				plan, err := NewPlan(t.Context(), duplicate.Client, files, Scope{"*"})
+				must(t, err)
+				plan.Changes = plan.Changes[:len(plan.Changes)*percent/100]
+				duplicate.execute(plan)
+			}
+			duplicate.wantNoChanges(NewPlan(t.Context(), duplicate.Client, files, Scope{"*"}))
+			if round > 0 {
+				continue // an update can only set some defaults as values, which a dump then shows
+			}
+			wantText(t, duplicate.dump(), dump)
+			got, want := duplicate.definitions(), original.definitions()
+			for i := range want {
+				if !proto.Equal(got[i], want[i]) {
+					t.Errorf("got %v\nwant %v", got[i], want[i])
+				}
+			}
+			asJSON, _, err := Dump(t.Context(), original.Client, true)
+			must(t, err)
+			files, err = Load([]string{directory(t, append(credentials, "dump.yaml", string(asJSON))...)}, nil)
+			must(t, err)
+			original.wantNoChanges(NewPlan(t.Context(), original.Client, files, Scope{"*"}))
+		}
+	}
+	for section, names := range allFieldNames() {
+		for _, name := range names {
+			if !strings.Contains(dumps.String(), fmt.Sprintf(" %s: ", name)) {
+				t.Errorf("no dump has %s.%s; draw it", section, name)
+			}
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package apply
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+// grant is an entry of the section rules. It stands for one rule per permission.
+type grant struct {
+	auth.Rule   // without Permission
+	permissions []auth.Permission
+}
+
+var grants = kind[grant]{
+	section: "rules",
+	noun:    "rule",
+	fields: []field[grant]{
+		{name: "principal", role: required, help: "Who gets the permissions, as in tapedeck acl grant.",
+			value: bind(plainText[string](), func(g *grant) *string { return &g.Principal })},
+		{name: "permissions", api: "permission", role: required,
+			help:  "publish, consume, manage; or for the cluster: monitor, admin.",
+			value: bind(permissionList, func(g *grant) *[]auth.Permission { return &g.permissions })},
+		{name: "resource", role: optional, help: "TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix.",
+			value: bind(plainText[string](), func(g *grant) *string { return &g.Resource })},
+	},
+}
+
+var permissionNames = func() (names []string) {
+	for p := auth.Publish; p <= auth.Admin; p++ {
+		names = append(names, p.String())
+	}
+	return names
+}()
+
+var permissionList = codec[[]auth.Permission]{
+	syntax: syntax{isList: true, schema: object{
+		"type": []string{"array", "string"}, "items": object{"enum": permissionNames}, "minItems": 1,
+	}},
+	parse: func(text string) (list []auth.Permission, _ error) {
+		for _, name := range splitList(text) {
+			i := slices.Index(permissionNames, name)
+			if i < 0 {
+				return nil, fmt.Errorf("%q is not one of %q", name, permissionNames)
+			}
+			list = append(list, auth.Publish+auth.Permission(i))
+		}
+		return list, nil
+	},
+	format: func(list []auth.Permission) string {
+		var names []string
+		for _, p := range list {
+			names = append(names, p.String())
+		}
+		return strings.Join(names, ",")
+	},
+}
+
+func (g *grant) rules() (rules []auth.Rule) {
+	for _, p := range g.permissions {
+		r := g.Rule
+		r.Permission = p
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// grantsOf combines the rules that differ only in their permission.
+func grantsOf(rules []auth.Rule) (list []grant) {
+	index := map[auth.Rule]int{}
+	for _, r := range rules {
+		permission := r.Permission
+		r.Permission = 0
+		i, ok := index[r]
+		if !ok {
+			i = len(list)
+			index[r] = i
+			list = append(list, grant{Rule: r})
+		}
+		list[i].permissions = append(list[i].permissions, permission)
+	}
+	return list
+}
+
+func rulesFromAPI(in []*tapedeckv1.Rule) (rules auth.Rules) {
+	for _, r := range in {
+		rules = append(rules, auth.Rule{
+			Principal:  r.GetPrincipal(),
+			Permission: auth.Permission(r.GetPermission()),
+			Resource:   r.GetResource(),
+		})
+	}
+	return rules
+}
+
+func ruleToAPI(r auth.Rule) *tapedeckv1.Rule {
+	return &tapedeckv1.Rule{
+		Principal:  r.Principal,
+		Permission: tapedeckv1.Permission(r.Permission),
+		Resource:   r.Resource,
+	}
+}

@@ -1,0 +1,104 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+// state is what the caller can see of a cluster.
+type state struct {
+	caller
+	topics        map[string]topic
+	subscriptions map[string]subscription
+	rules         []auth.Rule // with quotas, empty unless the caller is an admin
+	quotas        map[string]auth.Quota
+
+	// orphans are the subscriptions whose topic a Pub/Sub client has deleted. They and the remains of
+	// their topics are not among the others, because no request could create them.
+	orphans map[string]bool
+	// withPubsubSettings counts the resources with settings that only the Pub/Sub API can change.
+	withPubsubSettings int
+}
+
+type caller struct {
+	isAuthenticated bool
+	principal       string
+	permissions     auth.Rules
+}
+
+func (c *caller) may(p auth.Permission, resource string) bool {
+	return c.permissions.Allow(p, resource)
+}
+
+func readState(ctx context.Context, cl *client.Client) (*state, error) {
+	me, err := cl.WhoAmI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &state{
+		caller:        caller{me.GetAuthenticationEnabled(), me.GetPrincipal(), rulesFromAPI(me.GetRules())},
+		topics:        map[string]topic{},
+		subscriptions: map[string]subscription{},
+		quotas:        map[string]auth.Quota{},
+		orphans:       map[string]bool{},
+	}
+	if !s.isAuthenticated {
+		s.permissions = auth.Rules{{Permission: auth.Admin}}
+	}
+	if err := s.readResources(ctx, cl); err != nil {
+		return nil, err
+	}
+	if !s.may(auth.Admin, "") {
+		return s, nil
+	}
+	return s, s.readPolicy(ctx, cl)
+}
+
+func (s *state) readResources(ctx context.Context, cl *client.Client) error {
+	allSubscriptions, err := cl.ListSubscriptions(ctx, "")
+	if err != nil {
+		return fmt.Errorf("list subscriptions: %w", err)
+	}
+	allTopics, err := cl.ListTopics(ctx)
+	if err != nil {
+		return fmt.Errorf("list topics: %w", err)
+	}
+	for _, t := range allTopics {
+		s.topics[t.GetName()] = topicFromAPI(t)
+		if len(t.GetLabels()) > 0 {
+			s.withPubsubSettings++
+		}
+	}
+	for _, in := range allSubscriptions {
+		sub := subscriptionFromAPI(in)
+		if in.GetDeletedTopic() != "" {
+			s.orphans[sub.ref] = true
+			delete(s.topics, in.GetDeletedTopic())
+			continue
+		}
+		s.subscriptions[sub.ref] = sub
+		if len(in.GetLabels()) > 0 || in.GetAlias() != "" || in.GetMinRetentionTime() != nil || in.GetExactlyOnceDelivery() {
+			s.withPubsubSettings++
+		}
+	}
+	return nil
+}
+
+func (s *state) readPolicy(ctx context.Context, cl *client.Client) error {
+	allRules, err := cl.ListRules(ctx, "")
+	if err != nil {
+		return fmt.Errorf("list rules: %w", err)
+	}
+	s.rules = rulesFromAPI(allRules)
+	allQuotas, err := cl.ListQuotas(ctx)
+	if err != nil {
+		return fmt.Errorf("list quotas: %w", err)
+	}
+	for _, q := range allQuotas {
+		s.quotas[q.GetPrincipal()] = quotaFromAPI(q)
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+package clientcmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/apply"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	"github.com/tapedeck/tapedeck/internal/errtext"
+)
+
+type applyCmd struct {
+	Flags
+	File   []string `short:"f" required:"" help:"${apply_file_help}" placeholder:"PATH" sep:"none" env:"-"`
+	DryRun bool     `help:"Only print the differences. The exit code is 3 if there are any." env:"-"`
+	Prune  []string `help:"${prune_help}" placeholder:"PREFIX*" sep:"none" env:"-"`
+	Yes    bool     `help:"Delete messages and cursors, and shorten retention, without asking." env:"-"`
+}
+
+// exitDifferences is the exit code of a dry run that finds differences.
+const exitDifferences cli.ExitCode = 3
+
+// Validate is called by the flag parser.
+func (c *applyCmd) Validate() error {
+	if err := apply.Scope(c.Prune).Validate(); err != nil {
+		return fmt.Errorf("--prune: %w", err)
+	}
+	return nil
+}
+
+// run makes the cluster match the files.
+func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	var files *apply.Files
+	err := cli.Interruptible(ctx, func() (err error) {
+		files, err = apply.Load(c.File, p.std.In)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	plan, err := apply.NewPlan(ctx, cl, files, c.Prune)
+	if err == nil && !c.DryRun {
+		err = plan.Check()
+	}
+	if err != nil {
+		return err
+	}
+	if len(plan.Changes) == 0 {
+		p.std.Notef("the cluster matches the files")
+		return nil
+	}
+	for _, change := range plan.Changes {
+		if err := p.value(change, "%s", errtext.Escape(change.String(), "\n")); err != nil {
+			return err
+		}
+	}
+	warn(p.std, append(plan.Notes, plan.Denied()...))
+	changes := cli.Count(len(plan.Changes), "change")
+	if c.DryRun {
+		p.std.Notef("dry run: %s to make", changes)
+		return exitDifferences
+	}
+	if err := c.confirm(ctx, p.std, plan.Lossy()); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+
+	var made atomic.Int64
+	stop := progress.Show(p.std.Err, func() string { return fmt.Sprintf("%d of %s made", made.Load(), changes) })
+	err = plan.Execute(ctx, cl, func(change *apply.Change, warnings []string) {
+		made.Add(1)
+		for _, w := range warnings {
+			p.std.Notef("warning: %s %s: %s", change.Kind, change.Name, w)
+		}
+	})
+	stop()
+	switch {
+	case err == nil:
+		p.std.Notef("made %s", changes)
+	case ctx.Err() != nil:
+		p.std.Notef("made at least %d of %s; repeat the command to make the others", made.Load(), changes)
+	}
+	return err
+}
+
+func (c *applyCmd) confirm(ctx context.Context, std *cli.Stdio, lossy int) error {
+	if lossy == 0 || c.Yes {
+		return nil
+	}
+	question := fmt.Sprintf("%s, marked with !, can delete data for good", cli.Count(lossy, "change"))
+	if slices.Contains(c.File, apply.Stdin) {
+		return errors.New(question + "; pass --yes")
+	}
+	std.Notef("%s. Type yes to continue:", question)
+	return cli.Interruptible(ctx, func() error {
+		line, _ := bufio.NewReader(std.In).ReadString('\n') // an end of input is a no
+		if strings.TrimSpace(line) != "yes" {
+			return errors.New("type yes or pass --yes")
+		}
+		return nil
+	})
+}
+
+type dumpCmd struct {
+	Flags
+	Schema bool `help:"Print the JSON Schema of the files instead, for editors." env:"-"`
+}
+
+// run prints the cluster's resources.
+func (c *dumpCmd) run(ctx context.Context, cl *client.Client, p *printer) (err error) {
+	var text []byte
+	var notes []string
+	if c.Schema {
+		text, err = apply.Schema()
+	} else {
+		text, notes, err = apply.Dump(ctx, cl, c.JSON)
+	}
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		p.std.Notef("note: %s", note)
+	}
+	_, err = p.out.Write(text)
+	return err
+}

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+)
+
+func TestApplyAsksAndReportsDifferences(t *testing.T) {
+	t.Parallel()
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
+	expect := func(in, args string, wantCode int, want string) {
+		t.Helper()
+		if out, code := s.run(in, strings.Fields(args)...); code != wantCode || !strings.Contains(out, want) {
+			t.Errorf("%s: exit code %d, want %d and %q in:\n%s", args, code, wantCode, want, out)
+		}
+	}
+	long := "apply -f " + configFile(t, "topics: [{name: a, replicas: 1, retention: 30d}, {name: b, replicas: 1}]")
+	expect("", long+" --dry-run", 3, "create topic a\n  replicas: 1\n  retention: 30d\n")
+	expect("", long+" --dry-run --json", 3, `{"action":"create","kind":"topic","name":"b"`)
+	expect("", long, 0, "made 2 changes")
+	expect("", long, 0, "the cluster matches the files")
+
+	const shortened = "topics: [{name: a, replicas: 1}, {name: c, replicas: 1}]"
+	short := "apply -f " + configFile(t, shortened)
+	expect("", short, 1, "retention: 30d -> 7d\n  ! deletes messages older than 7d")
+	expect("no\n", short, 1, "nothing was changed")
+	expect(shortened, "apply -f -", 1, "pass --yes")
+	expect("", short+" --prune b", 2, "final *")
+	expect("", long+" --dry-run --prune *", 0, "matches")
+	expect("yes\n", short, 0, "made 2 changes")
+	expect("", short+" --prune b*", 1, "delete topic b")
+	expect("", short+" --prune b* --yes", 0, "made 1 change")
+	expect("", "dump", 0, "topics:\n  - name: a\n    replicas: 1\n  - name: c\n    replicas: 1\nsubscriptions: []\n")
+}
+
+func TestFieldsOfFilesFollowTheFlags(t *testing.T) {
+	text, _ := printed(t, "dump", "--schema")
+	var schema struct {
+		Properties map[string]struct {
+			Items struct{ Properties map[string]any }
+		}
+	}
+	if err := json.Unmarshal([]byte(text), &schema); err != nil {
+		t.Fatal(err)
+	}
+	parser, err := kong.New(&root{}, parserOptions()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flagsOf := func(command string) map[string]bool {
+		n := parser.Model.Node
+		for name := range strings.FieldsSeq(command) {
+			n = n.Children[slices.IndexFunc(n.Children, func(c *kong.Node) bool { return c.Name == name })]
+		}
+		flags := map[string]bool{}
+		collectFlags(n, flags)
+		return flags
+	}
+	common := flagsOf("whoami")
+	for command, section := range map[string]string{
+		"topic create": "topics", "topic update": "topics", "quota set": "quotas",
+		"subscription create": "subscriptions", "subscription update": "subscriptions",
+	} {
+		for flag := range flagsOf(command) {
+			if _, isField := schema.Properties[section].Items.Properties[flag]; !isField && !common[flag] {
+				t.Errorf("--%s of %s is not a field in cmd/internal/apply", flag, command)
+			}
+		}
+	}
+}
+
+func TestDevIsReadyWithItsResources(t *testing.T) {
+	t.Parallel()
+	dev := []string{"dev", "--nodes", "1", "--listen", "127.0.0.1:0", "--data", t.TempDir(), "--apply"}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	in, out := io.Pipe()
+	var errs bytes.Buffer
+	exit := make(chan int, 1)
+	args := append(slices.Clone(dev), configFile(t, "topics: [{name: a, replicas: 1}]\nsubscriptions: [{name: a/s}]"))
+	go func() {
+		exit <- run(ctx, args, &cli.Stdio{Out: out, Err: &errs})
+		_ = out.Close()
+	}()
+	line, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil {
+		t.Fatal(errs.String())
+	}
+	shell{t, strings.TrimSpace(strings.TrimPrefix(line, "ready "))}.ok("", "dump", "name: a/s")
+	cancel()
+	if code := <-exit; code != 0 {
+		t.Errorf("exit code %d: %s", code, errs.String())
+	}
+	text, code := printed(t, append(dev, configFile(t, "topics: [{name: a, replicas: 1, retention: 1h}]"))...)
+	if code != 1 || !strings.Contains(text, "would delete data") {
+		t.Errorf("exit code %d: %s", code, text)
+	}
+}

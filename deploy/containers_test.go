@@ -100,10 +100,11 @@ func statefulSet(t *testing.T, dir string) (c container, pods []*server) {
 			}
 		}
 	}
-	documents := strings.Split(readFile(t, "kubernetes.yaml"), "\n---\n")
+	manifest := readFile(t, "kubernetes.yaml")
+	documents := strings.Split(manifest, "\n---\n")
 	last := documents[len(documents)-1]
 	check(t, yaml.Unmarshal([]byte(last), &set))
-	if !strings.Contains(documents[0], "publishNotReadyAddresses: true") ||
+	if !strings.Contains(manifest, "publishNotReadyAddresses: true") ||
 		!strings.Contains(last, "podManagementPolicy: Parallel") {
 		t.Fatal("pods must start and resolve each other before any is ready")
 	}

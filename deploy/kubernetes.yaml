@@ -1,4 +1,14 @@
 # Three nodes with TLS and authentication. Set the image and create the Secret first; see docs/operations/deployment.md.
+# make kubernetes-manifest generates this file from the Helm chart.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: tapedeck
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: tapedeck}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,15 +29,6 @@ spec:
   selector: {app.kubernetes.io/name: tapedeck}
   ports:
     - {name: api, port: 7070}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: tapedeck
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: tapedeck}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -109,8 +110,11 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
-            requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

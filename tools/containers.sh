@@ -10,19 +10,21 @@ cd "$(dirname "$0")/.."
 . tools/containers/kubernetes.sh
 debian_packages=$machine_packages,docker.io,apparmor,containernetworking-plugins,conntrack,iproute2
 debian=$tools/debian-bookworm-$(cksum <<<"$debian_packages" | cut -d ' ' -f 1)
-conda_packages=(kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 coredns=1.8.4 docker-compose=5.5.1)
+conda_packages=(kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4 docker-compose=5.5.1)
 programs=$tools/kubernetes-$(cksum <<<"${conda_packages[*]}" | cut -d ' ' -f 1)
 
 # prepare does everything that needs the network, and leaves its results in the current directory.
 prepare() {
 	check_host
-	command -v micromamba >/dev/null || fail "micromamba is missing; it installs Kubernetes and Compose from conda-forge"
+	command -v micromamba >/dev/null || fail "micromamba is missing; it installs Kubernetes, Helm and Compose from conda-forge"
 	step "install Debian, Kubernetes and Compose"
 	install_debian "$debian" "$debian_packages"
 	if [ ! -f "$programs/complete" ]; then
 		micromamba create --quiet --yes --prefix "$programs" --override-channels --channel conda-forge "${conda_packages[@]}"
 		touch "$programs/complete"
 	fi
+	step "check the chart"
+	PATH=$programs/bin:$PATH bash "$checkout/tools/chart.sh" check
 	step "make the base images"
 	make_debian_image debian.tar
 	make_golang_image golang.tar operator/tapedeck

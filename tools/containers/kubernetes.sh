@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs deploy/kubernetes.yaml on three machines. The control plane and the DNS server run on the host.
+# Runs the Helm chart on three machines. The control plane and the DNS server run on the host.
 # The pods of machine N have addresses in 10.244.N.0/24.
 
 kubernetes_logs() {
@@ -15,7 +15,9 @@ start_control_plane() {
 	echo "$token,admin,admin,system:masters" >tokens.csv
 	openssl genrsa -out accounts.key 2048
 	etcd --data-dir etcd >etcd.log 2>&1 &
-	kube-apiserver --etcd-servers http://localhost:2379 --advertise-address 10.0.0.100 --cert-dir certs \
+	# The feature gate gives pods the zone of their machine. It is on by default from Kubernetes 1.35.
+	kube-apiserver --feature-gates PodTopologyLabelsAdmission=true \
+		--etcd-servers http://localhost:2379 --advertise-address 10.0.0.100 --cert-dir certs \
 		--token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/24 \
 		--service-account-issuer https://10.0.0.100:6443 --service-account-key-file accounts.key \
 		--service-account-signing-key-file accounts.key --kubelet-preferred-address-types InternalIP >apiserver.log 2>&1 &
@@ -155,11 +157,14 @@ evict() {
 }
 
 kubernetes_start() {
-	step "apply the manifest with the last release, under the restricted Pod Security Standard"
+	step "install the chart with the last release, under the restricted Pod Security Standard"
 	kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
-	sed 's/image: tapedeck:local/image: tapedeck:old/' "$checkout/deploy/kubernetes.yaml" >kubernetes.yaml
+	for n in "${nodes[@]}"; do
+		kubectl label node "n$n" "topology.kubernetes.io/zone=zone-$n"
+	done
+	cp -R "$checkout/deploy/chart" .
 	eval "$(documented Kubernetes 1)"
-	timeout 10m bash -ec "NS=$NS; $(documented Kubernetes 2)"
+	timeout 10m bash -ec "NS=$NS; IMAGE=tapedeck:old; $(documented Kubernetes 2)"
 	connect_to_pods
 	await tapedeck cluster wait
 	tapedeck topic create orders --partitions 3
@@ -168,13 +173,26 @@ kubernetes_start() {
 }
 
 kubernetes_upgrade() {
-	step "upgrade"
-	kubectl apply --filename "$checkout/deploy/kubernetes.yaml"
+	step "upgrade, and turn on racks and the Kafka and Pub/Sub listeners"
+	helm upgrade tapedeck ./chart --set image=tapedeck:local,racksFromZones=true,kafka.enabled=true,pubsub.enabled=true
 	check_cluster
 	await_rollout
 	tapedeck cluster upgrade
 	check_cluster
 	has_restart_counts '0 0 0' || fail "containers restarted: $(restart_counts)"
+}
+
+has_three_racks() { [ "$(tapedeck node list | grep -o 'zone-[0-9]' | sort -u | wc -l)" = 3 ]; }
+
+kubernetes_options() {
+	step "check the racks and the listeners"
+	await has_three_racks
+	local address name=tapedeck-0.tapedeck-peers.default.svc
+	address=$(kubectl get pod tapedeck-0 --output 'jsonpath={.status.podIP}')
+	openssl s_client -brief -verify_return_error -CAfile secrets/ca.crt -verify_hostname $name \
+		-connect "$address:9092" </dev/null
+	curl --fail --silent --show-error --noproxy '*' --cacert secrets/ca.crt --resolve "$name:7070:$address" \
+		--oauth2-bearer "$(cat secrets/admin.token)" "https://$name:7070/v1/projects/test/topics"
 }
 
 kubernetes_kill() {
@@ -232,6 +250,7 @@ test_kubernetes() {
 	kubectl get nodes --output wide
 	kubernetes_start
 	kubernetes_upgrade
+	kubernetes_options
 	kubernetes_kill
 	kubernetes_evict
 	kubernetes_forward

@@ -1,0 +1,150 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  serviceName: {{ .Release.Name }}-peers
+  replicas: {{ .Values.replicas }}
+  # One pod cannot become ready alone, so OrderedReady would never start the second.
+  # Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{ include "tapedeck.selector" . }}
+  template:
+    metadata:
+      labels: {{ include "tapedeck.selector" . }}
+    spec:
+      # Service links would define TAPEDECK_* variables, the prefix from which flags are read.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{ include "tapedeck.selector" . }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{ include "tapedeck.selector" . }}
+      containers:
+        - name: tapedeck
+          image: {{ .Values.image }}
+          env:
+            - name: POD
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            - {name: DOMAIN, value: {{ .Release.Name }}-peers.$(NAMESPACE).svc}
+            {{- if .Values.racksFromZones }}
+            - name: ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          args:
+            - serve
+            - --id=$(POD)
+            - --data=/var/lib/tapedeck/data
+            - --listen=:7070
+            {{- range until (int .Values.replicas) }}
+            - --peers={{ $.Release.Name }}-{{ . }}={{ $.Release.Name }}-{{ . }}.$(DOMAIN):7070
+            {{- end }}
+            - --tls-ca=/etc/tapedeck/ca.crt
+            - --tls-cert=/etc/tapedeck/node-$(POD).crt
+            - --tls-key=/etc/tapedeck/node-$(POD).key
+            - --admin-token-file=/etc/tapedeck/admin.token
+            - --monitor-token-file=/etc/tapedeck/monitor.token
+            - --log-format=json
+            {{- if .Values.publicCertificateSecretName }}
+            - --tls-public-cert=/etc/tapedeck-public/tls.crt
+            - --tls-public-key=/etc/tapedeck-public/tls.key
+            {{- end }}
+            {{- if .Values.racksFromZones }}
+            - --rack=$(ZONE)
+            {{- end }}
+            {{- if .Values.kafka.enabled }}
+            - --kafka-listen=:9092
+            {{- end }}
+            {{- if .Values.pubsub.enabled }}
+            - --pubsub
+            {{- end }}
+            {{- with .Values.extraArgs }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: api, containerPort: 7070}
+            {{- if .Values.kafka.enabled }}
+            - {name: kafka, containerPort: 9092}
+            {{- end }}
+          # A node does not respond while it reads its journal.
+          startupProbe:
+            httpGet: {path: /livez, port: api, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 3
+            failureThreshold: 360
+          livenessProbe:
+            httpGet: {path: /livez, port: api, scheme: HTTPS}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: api, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/tapedeck}
+            - {name: secrets, mountPath: /etc/tapedeck, readOnly: true}
+            {{- if .Values.publicCertificateSecretName }}
+            - {name: public-certificate, mountPath: /etc/tapedeck-public, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: secrets
+          secret: {secretName: {{ include "tapedeck.secretName" . }}, defaultMode: 0440}
+        {{- with .Values.publicCertificateSecretName }}
+        - name: public-certificate
+          secret: {secretName: {{ . }}, defaultMode: 0440}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size }}}

@@ -1,0 +1,48 @@
+# There is no published image; build deploy/Dockerfile and push it to your registry.
+image: tapedeck:local
+imagePullSecrets: []
+
+# The number of nodes. Each needs a worker of its own, and a certificate in the Secret.
+replicas: 3
+
+# An existing Secret with ca.crt, node-POD.crt and node-POD.key for each pod, admin.token and monitor.token.
+# Empty: the name of the release.
+secretName: ""
+# An optional Secret of the type kubernetes.io/tls, for clients that dial its host names.
+publicCertificateSecretName: ""
+
+# Kubernetes does not let an upgrade change these. Expand the volume claims instead.
+storage:
+  size: 100Gi
+  className: "" # empty: the default class
+
+# A node sizes its queues and caches to the memory limit.
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Use each pod's zone as its rack. This needs the label topology.kubernetes.io/zone on pods, which Kubernetes
+# copies from the worker since 1.35. A pod without it exits with "--rack: empty value".
+racksFromZones: false
+
+kafka:
+  enabled: false # on port 9092, for clients in the Kubernetes cluster
+pubsub:
+  enabled: false # on the API's port, 7070
+
+disruptionBudget:
+  enabled: true # at most one pod is evicted at a time
+
+# These need the Prometheus Operator.
+prometheus:
+  enabled: false
+  labels: {} # by which your Prometheus selects monitors and rules
+  rules: "" # --set-file prometheus.rules=monitoring/alerts.yml
+
+# Further flags of tapedeck serve, such as --object-store=s3://BUCKET/PREFIX, and their credentials.
+extraArgs: []
+extraEnv: []
+serviceAccountName: ""
+
+nodeSelector: {}
+tolerations: []

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -51,7 +52,11 @@ func executeStage(ctx context.Context, cl *client.Client, changes []*Change, don
 			if failed.Err() != nil {
 				return ctx.Err()
 			}
-			warnings, err := c.run(ctx, cl)
+			var warnings []string
+			err := untilKnown(ctx, func() (err error) {
+				warnings, err = c.run(ctx, cl)
+				return err
+			})
 			isAlreadyDeleted := c.Action == remove && hasCode(err, connect.CodeNotFound)
 			if err != nil && !isAlreadyDeleted {
 				return fmt.Errorf("%s: %w", problem{c.at, c.subject()}, err)
@@ -61,4 +66,18 @@ func executeStage(ctx context.Context, cl *client.Client, changes []*Change, don
 		})
 	}
 	return group.Wait()
+}
+
+// untilKnown repeats a change whose outcome is unknown, as after an election. The client does not, because it
+// cannot know that making a change twice does no harm. It does wait for the new leader.
+func untilKnown(ctx context.Context, change func() error) error {
+	const maxAttempts = 3
+	for attempt := 1; ; attempt++ {
+		err := change()
+		e, ok := errors.AsType[*client.Error](err)
+		isUnknown := ok && e.Reason == client.ReasonUnknownOutcome
+		if !isUnknown || attempt == maxAttempts || ctx.Err() != nil {
+			return err
+		}
+	}
 }

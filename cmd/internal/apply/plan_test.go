@@ -298,3 +298,19 @@ func TestExecutionStopsAtAFailure(t *testing.T) {
 		t.Errorf("made %v", made)
 	}
 }
+
+func TestUnknownOutcomesAreRepeated(t *testing.T) {
+	for failures, succeeds := range map[int]bool{2: true, 3: false} {
+		attempts := 0
+		plan := Plan{Changes: []*Change{{run: func(context.Context, *client.Client) ([]string, error) {
+			if attempts++; attempts <= failures {
+				return nil, &client.Error{Reason: client.ReasonUnknownOutcome}
+			}
+			return nil, nil
+		}}}}
+		err := plan.Execute(t.Context(), nil, func(*Change, []string) {})
+		if (err == nil) != succeeds || attempts != 3 {
+			t.Errorf("with %d failures: %d attempts, error %v", failures, attempts, err)
+		}
+	}
+}

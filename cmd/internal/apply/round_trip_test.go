@@ -110,6 +110,7 @@ func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
 }
 
 func (d *drawing) policy() {
+	ctx := d.t.Context()
 	for range 10 {
 		principal := oneOf(d.Rand, "007", "true", "cert:CN=a, O=b", "oidc:a|b #c", "team")
 		rule := &tapedeckv1.Rule{Principal: principal, Permission: tapedeckv1.Permission(1 + d.IntN(5))}
@@ -120,10 +121,11 @@ func (d *drawing) policy() {
 			rule.Resource = oneOf(d.Rand, "*", "a.*", "a/b", "group:a b*")
 		default:
 		}
-		must(d.t, d.GrantPermission(d.t.Context(), rule))
+		must(d.t, untilKnown(ctx, func() error { return d.GrantPermission(ctx, rule) }))
 		if d.IntN(2) == 0 {
-			must(d.t, d.SetQuota(d.t.Context(), &tapedeckv1.Quota{Principal: oneOf(d.Rand, "*", principal),
-				PublishBytesPerSecond: d.size(), ConsumeBytesPerSecond: d.size(), Connections: oneOf(d.Rand, 0, d.Uint32())}))
+			quota := &tapedeckv1.Quota{Principal: oneOf(d.Rand, "*", principal),
+				PublishBytesPerSecond: d.size(), ConsumeBytesPerSecond: d.size(), Connections: oneOf(d.Rand, 0, d.Uint32())}
+			must(d.t, untilKnown(ctx, func() error { return d.SetQuota(ctx, quota) }))
 		}
 	}
 }

@@ -25,7 +25,7 @@ type applyCmd struct {
 }
 
 // exitDifferences is the exit code of a dry run that finds differences.
-const exitDifferences cli.ExitCode = 3
+const exitDifferences = 3
 
 // Validate is called by the flag parser.
 func (c *applyCmd) Validate() error {
@@ -65,7 +65,7 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 	changes := cli.Count(len(plan.Changes), "change")
 	if c.DryRun {
 		p.std.Notef("dry run: %s to make", changes)
-		return exitDifferences
+		return cli.ExitCode(exitDifferences)
 	}
 	if err := c.confirm(ctx, p.std, plan.Lossy()); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -34,7 +35,7 @@ func startCluster(t *testing.T) user {
 
 func (u user) with(token string) user {
 	var err error
-	u.Client, err = client.New(client.Config{Addresses: u.addresses, Token: token})
+	u.Client, err = client.New(client.Config{Addresses: u.addresses, Token: token, CallTimeout: time.Minute})
 	must(u.t, err)
 	u.t.Cleanup(u.Close)
 	return u

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -113,13 +114,13 @@ func (d *drawing) policy() {
 	ctx := d.t.Context()
 	for range 10 {
 		principal := oneOf(d.Rand, "007", "true", "cert:CN=a, O=b", "oidc:a|b #c", "team")
-		rule := &tapedeckv1.Rule{Principal: principal, Permission: tapedeckv1.Permission(1 + d.IntN(5))}
-		switch rule.GetPermission() {
-		case tapedeckv1.Permission_PERMISSION_PUBLISH:
-			rule.Resource = oneOf(d.Rand, "*", "a.*", oneOf(d.Rand, awkward...))
-		case tapedeckv1.Permission_PERMISSION_CONSUME, tapedeckv1.Permission_PERMISSION_MANAGE:
-			rule.Resource = oneOf(d.Rand, "*", "a.*", "a/b", "group:a b*")
-		default:
+		var drawn auth.Rule
+		for drawn.Validate() != nil {
+			drawn = auth.Rule{Principal: principal, Permission: permissionsByName[oneOf(d.Rand, permissionNames...)],
+				Resource: oneOf(d.Rand, "", "", "*", "a.*", "a/b", "group:a b*", oneOf(d.Rand, awkward...))}
+		}
+		rule := &tapedeckv1.Rule{
+			Principal: principal, Permission: tapedeckv1.Permission(drawn.Permission), Resource: drawn.Resource,
 		}
 		must(d.t, untilKnown(ctx, func() error { return d.GrantPermission(ctx, rule) }))
 		if d.IntN(2) == 0 {

@@ -2,7 +2,6 @@ package apply
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -22,19 +21,25 @@ var grants = kind[grant]{
 		{name: "principal", role: required, help: "Who gets the permissions, as in tapedeck acl grant.",
 			value: bind(plainText[string](), func(g *grant) *string { return &g.Principal })},
 		{name: "permissions", api: "permission", role: required,
-			help:  "publish, consume, manage; or for the cluster: monitor, admin.",
+			help:  "What the principal may do, as in tapedeck acl grant.",
 			value: bind(permissionList, func(g *grant) *[]auth.Permission { return &g.permissions })},
 		{name: "resource", role: optional, help: "TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix.",
 			value: bind(plainText[string](), func(g *grant) *string { return &g.Resource })},
 	},
 }
 
-var permissionNames = func() (names []string) {
-	for p := auth.Publish; p <= auth.Admin; p++ {
-		names = append(names, p.String())
+// permissionsByName has every permission of the API.
+var permissionsByName = func() map[string]auth.Permission {
+	all := map[string]auth.Permission{}
+	for number := range tapedeckv1.Permission_name {
+		if p := auth.Permission(number); p != 0 {
+			all[p.String()] = p
+		}
 	}
-	return names
+	return all
 }()
+
+var permissionNames = sortedKeys(permissionsByName)
 
 var permissionList = codec[[]auth.Permission]{
 	syntax: syntax{isList: true, schema: object{
@@ -42,11 +47,11 @@ var permissionList = codec[[]auth.Permission]{
 	}},
 	parse: func(text string) (list []auth.Permission, _ error) {
 		for _, name := range splitList(text) {
-			i := slices.Index(permissionNames, name)
-			if i < 0 {
+			p, ok := permissionsByName[name]
+			if !ok {
 				return nil, fmt.Errorf("%q is not one of %q", name, permissionNames)
 			}
-			list = append(list, auth.Publish+auth.Permission(i))
+			list = append(list, p)
 		}
 		return list, nil
 	},

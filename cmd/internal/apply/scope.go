@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/tapedeck/tapedeck/core/auth"
 )
 
 // Scope lists the prefixes within which resources that no file declares are deleted. Each ends with *.
@@ -26,8 +24,8 @@ func (s Scope) Validate() error {
 // name, which stands for the whole cluster.
 func (s Scope) covers(name string) bool {
 	return slices.ContainsFunc(s, func(pattern string) bool {
-		// A prefix for topics, such as g*, does not include the consumer groups.
-		isSameKind := strings.HasPrefix(name, auth.GroupPrefix) == strings.HasPrefix(pattern, auth.GroupPrefix)
+		// A prefix for topics, such as g*, does not include resources such as group:NAME. Topics have no colon.
+		isSameKind := strings.Contains(name, ":") == strings.Contains(pattern, ":")
 		return pattern == "*" || (isSameKind && strings.HasPrefix(name, strings.TrimSuffix(pattern, "*")))
 	})
 }

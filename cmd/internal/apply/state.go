@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -45,6 +46,8 @@ func readState(ctx context.Context, cl *client.Client) (*state, error) {
 		quotas:        map[string]auth.Quota{},
 		orphans:       map[string]bool{},
 	}
+	// Only these permissions apply to the native API.
+	s.permissions = slices.DeleteFunc(s.permissions, func(r auth.Rule) bool { return r.Permission > auth.Admin })
 	if !s.isAuthenticated {
 		s.permissions = auth.Rules{{Permission: auth.Admin}}
 	}

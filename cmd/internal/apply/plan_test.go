@@ -208,7 +208,8 @@ rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: 
 	team.apply(own+"- {name: team-a.t/s}", "*")
 	team.wantNoChanges(team.plan(team.dump(), "*"))
 	_, err := team.plan("topics: [{name: other, replicas: 1}]\nquotas: []")
-	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other", "a.yaml:2: principal \"team\" lacks")
+	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other",
+		"a.yaml:2: principal \"team\" lacks")
 
 	const deadLetters = own + "- {name: team-a.t/s, max-attempts: 3, dead-letter-topic: team-a.dead"
 	plan, err := team.plan(deadLetters + "}")

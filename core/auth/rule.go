@@ -221,5 +221,5 @@ func (rs Rules) AllowGroup(p Permission, name string) bool {
 // ShowGroup is ShowTopic for a consumer group.
 func (rs Rules) ShowGroup(name string) bool {
 	return rs.Allow(Monitor, "") || rs.AllowGroup(Consume, name) || rs.AllowGroup(Manage, name) ||
-		rs.AllowGroup(KafkaDescribe, name)
+		rs.AllowGroup(KafkaDescribe, name) || rs.AllowGroup(KafkaDescribeConfigs, name)
 }

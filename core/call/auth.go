@@ -27,6 +27,7 @@ type CheckAccess struct {
 	Permission auth.Permission
 	Action     string // for the audit log
 	Resource   string // on which the permission is needed; empty: the cluster
+	Group      string // if set, the permission is needed on this Kafka group instead
 	// PublishQuota makes the call fail, as a publish would, while the caller is over its publish quota.
 	PublishQuota bool
 }

@@ -144,6 +144,7 @@ type (
 		Peek bool
 		// Client is shown with the member from cluster version 6 on.
 		Client ClientInfo
+		Scope  *Scope // it needs Detached, and no PullSequence
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {
@@ -181,11 +182,14 @@ type (
 		// a message is then left out if that lease has ended; see model.ReasonLeaseEnded.
 		// Exactly-once delivery requires them.
 		Deliveries []uint64
+		// WhileLeased refuses the messages whose named leases have ended, as exactly-once delivery does. It needs
+		// Deliveries, shared mode and cluster version 6.
+		WhileLeased bool
 	}
 	// AckCallResult has one result per partition named.
 	AckCallResult struct {
 		Results []AckResult
-		Refused []RefusedLease // with exactly-once delivery
+		Refused []RefusedLease // with exactly-once delivery or WhileLeased
 	}
 
 	// Nack gives messages back.
@@ -206,6 +210,9 @@ type (
 		Error string
 		// Reject dead-letters the messages at once. It needs a dead-letter topic and cluster version 3.
 		Reject bool
+		// MemberLost says that the consumer has gone without finishing the messages, so that any of them may be the
+		// cause. It has no effect with Unsent or Reject, and needs cluster version 6.
+		MemberLost bool
 	}
 	// ExtendLease without offsets is the heartbeat.
 	ExtendLease struct {

@@ -40,6 +40,7 @@ type Grant struct {
 	FlowControl FlowControl // as in Pull; it needs cluster version 5
 	Client      ClientInfo  // it needs cluster version 6
 	Incremental Incremental // it needs cluster version 6
+	Scope       *Scope
 }
 
 // Granted answers Grant. With a PullSequence seen before, Ranges are those of
@@ -88,6 +89,7 @@ type Deliver struct {
 	// ReadTime is how long the reads took, if that exceeds the session timeout. It needs cluster version 5.
 	ReadTime time.Duration
 	Buffered Buffered // it needs cluster version 6
+	Scope    *Scope
 }
 
 // Delivered answers Deliver: the ranges that may go out, each a part of one of
@@ -113,6 +115,8 @@ type AckCursors struct {
 	Offsets    []PartitionOffset
 	Ends       []PartitionOffset
 	Deliveries []uint64 // as in Ack; it needs cluster version 5
+
+	WhileLeased bool // as in Ack
 }
 
 // ReasonCheckEnd is internal to gateway and coordinator: the ack lies above what
@@ -153,6 +157,7 @@ type NackCursors struct {
 	Detail *NackDetail // likewise; it has no effect with Unsent
 	// Unavailable, with Unsent, is the error of a dependency for the diagnosis. It needs cluster version 6.
 	Unavailable string
+	MemberLost  bool // as in Nack
 }
 
 // ExtendLeases sets the time left for the leases up to those that hold the

@@ -38,14 +38,12 @@ type GroupType uint8
 const (
 	GroupClassic GroupType = iota
 	GroupConsumer
+	GroupShare
 )
 
 // String returns Kafka's name of the type.
 func (t GroupType) String() string {
-	if t == GroupConsumer {
-		return "consumer"
-	}
-	return "classic"
+	return [...]string{"classic", "consumer", "share"}[min(t, GroupShare)]
 }
 
 // PartitionID names a partition by its topic's ID.
@@ -79,6 +77,9 @@ type ConsumerHeartbeat struct {
 	Pattern                         string // a regular expression for further topics
 	Owned                           []PartitionID
 
+	// Share makes it the heartbeat of a share group, whose members have only topics and own no partitions.
+	Share bool
+
 	// The gateway sets these.
 	Viewer     string // the principal whose permissions limit what Pattern matches; empty: no limit
 	MapVersion uint64 // of a fresh catalog, in a join
@@ -108,6 +109,7 @@ func (m *ConsumerHeartbeat) Code(c *wire.Codec) {
 	wire.Uint(c, &m.MapVersion)
 	wire.Uint(c, &m.Revision)
 	wire.String(c, &m.Principal)
+	c.Bool(&m.Share)
 }
 
 // ConsumerAssignment is the response to ConsumerHeartbeat.

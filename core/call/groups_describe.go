@@ -101,6 +101,15 @@ type GroupDescription struct {
 	// These are set for a group of the consumer type. Its Members have their partitions in the classic encoding.
 	AssignmentEpoch int32
 	Consumers       []ConsumerDetails // one for each of Members
+
+	// Subscriptions are those of a share group, which has Consumers and no Offsets. The gateway adds them.
+	Subscriptions []ShareSubscription
+}
+
+// ShareSubscription is a subscription that a share group uses.
+type ShareSubscription struct {
+	Topic, Ref string
+	Automatic  bool // the group has created it
 }
 
 // Code implements wire.Coder. The gateway adds Partitions.

@@ -84,7 +84,8 @@ func grantFields() tagged.Fields[any] {
 	return tagged.Of(
 		tagged.Value(1, "flow control per partition", compat.V5, flow, code),
 		tagged.Value(2, diagnosing, compat.V6, client, codeClientInfo),
-		tagged.Value(3, incrementalGrant, compat.V6, incremental, codeIncremental))
+		tagged.Value(3, incrementalGrant, compat.V6, incremental, codeIncremental),
+		scopeField(4, func(m *Grant) **Scope { return &m.Scope }))
 }
 
 func deliverFields() tagged.Fields[any] {
@@ -92,7 +93,8 @@ func deliverFields() tagged.Fields[any] {
 	buffered := from(func(m *Deliver) *Buffered { return &m.Buffered })
 	return tagged.Of(
 		tagged.Value(1, "the duration of a pull's reads", compat.V5, readTime, (*wire.Codec).Duration),
-		tagged.Value(2, "a buffered pull", compat.V6, buffered, CodeBuffered))
+		tagged.Value(2, "a buffered pull", compat.V6, buffered, CodeBuffered),
+		scopeField(3, func(m *Deliver) **Scope { return &m.Scope }))
 }
 
 func grantedFields() tagged.Fields[any] {
@@ -139,5 +141,8 @@ func assignmentFields() tagged.Fields[any] {
 func ackCursorsFields() tagged.Fields[any] {
 	deliveries := from(func(m *AckCursors) *[]uint64 { return &m.Deliveries })
 	code := func(c *wire.Codec, ids *[]uint64) { wire.Slice(c, ids, wire.Uint[uint64]) }
-	return tagged.Of(tagged.List(1, "an ack that names its deliveries", compat.V5, deliveries, code))
+	whileLeased := from(func(m *AckCursors) *bool { return &m.WhileLeased })
+	return tagged.Of(
+		tagged.List(1, "an ack that names its deliveries", compat.V5, deliveries, code),
+		tagged.Value(2, shareGroups, compat.V6, whileLeased, (*wire.Codec).Bool))
 }

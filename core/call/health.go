@@ -35,6 +35,14 @@ type Health struct {
 	Window time.Duration
 	// DeadLetters counts the dead letters of the subscription. It can start again at 0 after a restore or a recovery.
 	DeadLetters uint64
+	Discards    Discards
+}
+
+// Discards describes the messages that a subscription has dropped; see model.SubscriptionSettings.Discards.
+type Discards struct {
+	Count   uint64 // like Health.DeadLetters
+	Last    PartitionOffset
+	LastAgo time.Duration
 }
 
 // Pause describes an operator's pause.
@@ -182,6 +190,10 @@ func codeHealth(c *wire.Codec, v *Health) {
 	c.Duration(&v.UnattendedFor)
 	c.Duration(&v.Window)
 	wire.Uint(c, &v.DeadLetters)
+
+	wire.Uint(c, &v.Discards.Count)
+	codePartitionOffset(c, &v.Discards.Last)
+	c.Duration(&v.Discards.LastAgo)
 }
 
 func codeObstacle(c *wire.Codec, v *Obstacle) {
@@ -233,5 +245,8 @@ func (h *Health) Known() bool { return h.Now != 0 }
 
 func nackCursorsFields() tagged.Fields[any] {
 	text := from(func(m *NackCursors) *string { return &m.Unavailable })
-	return tagged.Of(tagged.Value(1, diagnosing, compat.V6, text, wire.String[string]))
+	memberLost := from(func(m *NackCursors) *bool { return &m.MemberLost })
+	return tagged.Of(
+		tagged.Value(1, diagnosing, compat.V6, text, wire.String[string]),
+		tagged.Value(2, shareGroups, compat.V6, memberLost, (*wire.Codec).Bool))
 }

@@ -63,5 +63,7 @@ func codeIdleGrant(c *wire.Codec, p **IdleGrant) {
 
 func watchGrantFields() tagged.Fields[any] {
 	idle := from(func(m *WatchGrant) *GrantID { return &m.Idle })
-	return tagged.Of(tagged.Value(1, incrementalGrant, compat.V6, idle, wire.Uint[GrantID]))
+	return tagged.Of(
+		tagged.Value(1, incrementalGrant, compat.V6, idle, wire.Uint[GrantID]),
+		scopeField(2, func(m *WatchGrant) **Scope { return &m.Scope }))
 }

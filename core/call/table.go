@@ -97,6 +97,14 @@ func clientCalls() []row {
 			effect: reads, wait: noWait, audit: never,
 			access: seesTopic(func(c *GetRedrive) string { return c.Topic })},
 
+		// Kafka's share groups.
+		{call: is[BindShareGroup](), since: compat.V6, feature: shareGroups, result: is[ShareBinding](),
+			wait: noWait, access: custom,
+			effect: readsIf(func(c *BindShareGroup) bool { return !c.Create }),
+			audit:  from(func(c *BindShareGroup) bool { return c.Create })},
+		{call: is[GetGroupConfig](), since: v1, result: is[GroupConfigResult](),
+			effect: reads, wait: noWait, access: custom, audit: never},
+
 		// Topics.
 		{call: is[GetTopic](), since: v1, result: is[GetTopicResult](),
 			effect: reads, wait: noWait, audit: never,
@@ -392,6 +400,10 @@ func metadataCommands() []row {
 			access: needs(auth.Manage, func(r *DeleteSubscription) string { return r.Subscription })},
 		{call: is[ExpireSubscription](), kind: 74, since: v1, response: is[Done](),
 			effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
+		{call: is[ConfigureGroup](), kind: 205, since: compat.V6, feature: groupConfig, response: is[Done](),
+			effect: writes, repeatable: never, wait: noWait, access: custom},
+		{call: is[UnbindShareGroup](), kind: 206, since: compat.V6, feature: shareGroups, response: is[Done](),
+			effect: writes, repeatable: never, wait: noWait, access: custom},
 
 		// Producers and access control. A caller that counts its attempts to open a producer can tell
 		// from the epoch whether another one has opened the name, so the gateway must not add attempts.

@@ -17,6 +17,7 @@ type WatchGrant struct {
 	MaxInFlight uint32           // as in Grant
 	Wait        time.Duration
 	Idle        GrantID // of the grant's idle ranges, if any
+	Scope       *Scope
 }
 
 // GrantWatched is the response to WatchGrant.

@@ -99,6 +99,7 @@ var table = [...]struct {
 		{170, 171, V3}, // NackCursors with a detail, Deliver with the ends of logs
 		{200, 202, V3}, // subscriptions with push settings
 		{203, 204, V6}, // ConsumerHeartbeat
+		{205, 206, V6}, // ConfigureGroup, UnbindShareGroup
 		{210, 212, V3}, // RegisterBroker, LogStart, Read of deleted messages
 		{213, 213, V5}, // SetKafkaLeaders
 		{220, 220, V5}, // ReportDamage
@@ -123,7 +124,7 @@ var table = [...]struct {
 
 	CoordinatorCommand: {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{
-		{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {26, 28, V6}, {36, 40, V3}, {41, 41, V6},
+		{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {26, 29, V6}, {36, 40, V3}, {41, 41, V6},
 	}},
 	CoordinatorSnapshot: {"coordinator snapshot format", []numbers{
 		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5}, {13, 13, V6},

@@ -139,7 +139,8 @@ type outcome struct {
 	err        *model.Error
 }
 
-func notFound(name string) *model.Error {
+// NotFound returns the error for a group that does not exist.
+func NotFound(name string) *model.Error {
 	return model.Errorf(model.NotFound, "consumer group %q does not exist", name)
 }
 
@@ -158,7 +159,7 @@ func (s *state) apply(c *command) (out outcome) {
 	needsGroup := c.kind != kindRequest || deletesGroup || deletesOffsets
 	switch {
 	case needsGroup && !exists:
-		out.err = notFound(g.Name)
+		out.err = NotFound(g.Name)
 	case deletesGroup && len(g.members) > 0:
 		out.err = refuse(call.ReasonGroupInUse, "consumer group %q has %d members; stop them first", g.Name, len(g.members))
 	case deletesGroup:
@@ -169,6 +170,8 @@ func (s *state) apply(c *command) (out outcome) {
 		if stillIdle {
 			s.remove(g)
 		}
+	case g.checkRequestType(c.request) != nil:
+		out.err = g.checkRequestType(c.request)
 	default:
 		out = s.change(g, exists, c)
 	}

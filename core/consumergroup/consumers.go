@@ -43,6 +43,9 @@ func (g *consumerGroup) heartbeat(req *call.ConsumerHeartbeat, topics []namedTop
 	if named, _ := g.consumerOf(req); req.Revision != revisionOf(named) {
 		return false, outdated()
 	}
+	if req.Share {
+		return false, g.shareHeartbeat(req, l)
+	}
 	draft := g.draft()
 	if g.Type == call.GroupClassic && req.Generation == call.JoinEpoch {
 		if err := draft.convertToConsumers(topics); err != nil {
@@ -123,7 +126,7 @@ func (g *consumerGroup) afterHeartbeat(req *call.ConsumerHeartbeat) (old, next *
 	}
 	next = g.successor(old, req.Member)
 	c := next.consumer
-	report := assignment.Report{Given: req.HasOwned,
+	report := assignment.Report{Given: req.HasOwned || req.Share,
 		Owned: slices.SortedFunc(slices.Values(req.Owned), call.PartitionID.Compare)}
 	switch {
 	case req.Generation == call.StaticLeaveEpoch:
@@ -228,6 +231,8 @@ func (g *consumerGroup) preferredAssignor() string {
 		votes[m.consumer.assignor]++
 	}
 	switch {
+	case g.Type == call.GroupShare:
+		return ShareAssignor
 	case len(g.members) == 0:
 		return ""
 	case votes[assignment.Range] > votes[assignment.Uniform]:
@@ -242,6 +247,8 @@ func (g *consumerGroup) updateState() {
 	case len(g.members) == 0:
 		g.State = call.GroupEmpty
 		g.assignmentEpoch, g.topics = g.Generation, nil
+	case g.Type == call.GroupShare:
+		g.State, g.assignmentEpoch = call.GroupStable, g.Generation
 	case g.assignmentEpoch != g.Generation:
 		g.State = call.GroupAssigning
 	case g.find(g.isReconciling) != nil:

@@ -15,6 +15,8 @@ func (m *Machine) startHeartbeat(h group.Host, w *wait, g *consumerGroup, req *c
 	}
 	converts := g.Type == call.GroupClassic && len(g.members) > 0
 	switch {
+	case req.Revision == 0 && req.Share && checkCatalog(h.Catalog(), req) != nil:
+		m.finish(h, w, nil, checkCatalog(h.Catalog(), req))
 	case req.Revision == 0:
 		h.ReadIndex(w.ref)
 	case converts && h.Catalog().Version() < req.MapVersion: // a topic that the classic members read could look deleted
@@ -29,6 +31,10 @@ func (m *Machine) startHeartbeat(h group.Host, w *wait, g *consumerGroup, req *c
 
 // readHeartbeat responds to a heartbeat that changes nothing, or asks for its confirmation.
 func (m *Machine) readHeartbeat(h group.Host, w *wait, g *consumerGroup, req *call.ConsumerHeartbeat) {
+	if err := g.checkType(req.Share); err != nil {
+		m.finish(h, w, nil, err)
+		return
+	}
 	if g.Type == call.GroupClassic {
 		_, err := g.consumerOf(req) // only a join passes
 		m.finish(h, w, &call.ConsumerAssignment{Confirm: noRevision}, err)
@@ -60,6 +66,10 @@ func (m *Machine) finishHeartbeat(h group.Host, w *wait, g *consumerGroup, isRea
 		return
 	}
 	mb.expires = h.Now().Add(mb.session) // it can have been away when the request arrived
+	if req.Share {
+		m.finish(h, w, shareResponse(h.Catalog(), c), nil)
+		return
+	}
 	if isReassigned || !c.IsRevoking() {
 		mb.due = 0
 	}

@@ -90,7 +90,7 @@ func (g *consumerGroup) encodeHeld(c *consumerState) []byte {
 func (g *consumerGroup) describeConsumers() (out []call.ConsumerDetails) {
 	for _, m := range g.members {
 		c := m.consumer
-		details := call.ConsumerDetails{Type: call.GroupConsumer, Epoch: c.Epoch, Rack: c.rack,
+		details := call.ConsumerDetails{Type: g.Type, Epoch: c.Epoch, Rack: c.rack,
 			Pattern: c.subscription.Pattern, Topics: c.subscription.Topics,
 			Assigned: g.byTopic(c.Partitions()), Target: g.byTopic(c.Target)}
 		if m.isClassic() {
@@ -110,7 +110,7 @@ func (g *consumerGroup) subscribesTo(m *member, topics map[string]bool) bool {
 }
 
 func (s *state) hasConsumers() bool {
-	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return g.Type == call.GroupConsumer })
+	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return g.Type != call.GroupClassic })
 }
 
 func (g *consumerGroup) codeConsumers(c *wire.Codec) {
@@ -145,7 +145,7 @@ func codeNamedTopics(c *wire.Codec, topics *[]namedTopic) {
 func (g *consumerGroup) consumersProblem() string {
 	derived := *g
 	derived.updateState()
-	if g.Type != call.GroupConsumer || g.State != derived.State {
+	if g.Type > call.GroupShare || g.State != derived.State {
 		return "its state does not match its members"
 	}
 	classic := g.find((*member).isClassic)

@@ -2,7 +2,7 @@
 // coordinator's raft group with the subscriptions, whose machine passes on the group's events.
 //
 // In a group of the consumer type the coordinator assigns the partitions (consumers.go, targets.go), also for any
-// classic members (mixed.go). A classic group has these states:
+// classic members (mixed.go). A share group keeps only its members here (share.go). A classic group has these states:
 //
 //	          join                 all have joined,               the leader's
 //	Empty  ---------> Preparing ----- or timeout ----> Completing --- sync ---> Stable

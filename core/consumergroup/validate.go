@@ -81,6 +81,8 @@ func validateHeartbeat(req *call.ConsumerHeartbeat) *model.Error {
 		return model.Invalid("member_epoch", "must be at least -1, or -2 with an instance ID")
 	case req.SessionTimeout < minSessionTimeout || req.SessionTimeout > maxSessionTimeout:
 		return model.Invalid("session_timeout", "must be from %v to %v", minSessionTimeout, maxSessionTimeout)
+	case req.Share:
+		return validateShareHeartbeat(req)
 	case req.RebalanceTimeout < 0 || req.RebalanceTimeout > maxRebalanceTimeout || joins && req.RebalanceTimeout == 0:
 		return model.Invalid("rebalance_timeout", "must be positive and at most %v", maxRebalanceTimeout)
 	case joins && (!req.HasOwned || len(req.Owned) > 0):
@@ -94,6 +96,18 @@ func validateHeartbeat(req *call.ConsumerHeartbeat) *model.Error {
 	}
 	if err := assignment.CheckPattern(req.Pattern); err != nil {
 		return model.Invalid("pattern", "is not a usable regular expression: %.300s", err.Error())
+	}
+	return nil
+}
+
+func validateShareHeartbeat(req *call.ConsumerHeartbeat) *model.Error {
+	switch {
+	case req.Instance != "" || req.Assignor != "" || req.HasPattern || len(req.Owned) > 0 || req.RebalanceTimeout != 0:
+		return model.Invalid("share", "allows only a list of topics")
+	case req.Generation == call.JoinEpoch && (!req.HasTopics || len(req.Topics) == 0):
+		return model.Invalid("subscription", "must have topics in a join")
+	case max(len(req.ClientID), len(req.Host), len(req.Rack)) > maxIDBytes:
+		return model.Invalid("client_id", "and the rack must have at most %d bytes", maxIDBytes)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func skipMessage(g *Gateway, rq *request, c *call.SkipMessage) {
 }
 
 func checkDeadLetterTopic(catalog model.Catalog, s *model.Subscription) *model.Error {
-	if s.Settings.MaxAttempts == 0 {
+	if s.Settings.DeadLetterTopic == "" {
 		return model.Errorf(model.FailedPrecondition,
 			"subscription %s has no dead-letter topic; set one, or pass discard to drop the message", s.Ref())
 	}

@@ -239,6 +239,10 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 		g.nack(rq, c)
 	case call.GroupCall:
 		g.consumerGroup(rq, c)
+	case *call.BindShareGroup:
+		bindShareGroup(g, rq, c)
+	case *call.GetGroupConfig:
+		getGroupConfig(g, rq, c)
 	case *call.ListGroups:
 		g.listGroups(rq, c)
 	case *call.Schedule:

@@ -28,8 +28,10 @@ func (g *Gateway) consumerGroup(rq *request, c call.GroupCall) {
 		g.withTopics(rq, func() { g.commitOffsets(rq, coordinator, c) })
 	case *call.GetGroup:
 		g.withTopics(rq, func() {
-			askFor(g, rq, coordinator, c, func(d *call.GroupDescription) { g.describeGroup(rq, c, d) })
+			askForGroup(g, rq, c, func(d *call.GroupDescription) { g.describeGroup(rq, c, d) })
 		})
+	case *call.DeleteGroup:
+		deleteGroup(g, rq, coordinator, c)
 	case *call.JoinGroup:
 		join := *c
 		join.Principal = g.groupPrincipal(rq)
@@ -130,11 +132,16 @@ func (g *Gateway) commitOffsets(rq *request, coordinator model.GroupID, c *call.
 	askFor(g, rq, coordinator, &valid, func(*call.Done) { g.reply(rq, result, nil) })
 }
 
-// describeGroup names the topics of a coordinator's response, and adds the ends of their logs.
+// describeGroup names the topics of a coordinator's response, which may be nil, and adds the ends of their logs.
 func (g *Gateway) describeGroup(rq *request, c *call.GetGroup, d *call.GroupDescription) {
 	catalog := g.h.Catalog()
 	if catalog == nil || catalog.Version() < g.newest { // the replica is being rebuilt
 		g.reply(rq, nil, g.behind())
+		return
+	}
+	d, err := withShareGroup(catalog, c.Group, d)
+	if err != nil {
+		g.reply(rq, nil, err)
 		return
 	}
 	for i := range d.Offsets {
@@ -217,6 +224,7 @@ func (g *Gateway) listGroups(rq *request, c *call.ListGroups) {
 			askFor(g, rq, model.FirstCoordinatorGroup+model.GroupID(i), c, func(part *call.GroupList) {
 				all.Groups = append(all.Groups, part.Groups...)
 				if pending--; pending == 0 {
+					all.Groups = addShareGroups(g.h.Catalog(), all.Groups)
 					slices.SortFunc(all.Groups, func(a, b call.GroupSummary) int { return strings.Compare(a.Name, b.Name) })
 					g.reply(rq, all, nil)
 				}

@@ -34,8 +34,22 @@ func (g *Gateway) pull(rq *request, c *call.Pull) {
 		g.reply(rq, nil, model.Invalid("buffered", "must be on, and requires detached leases"))
 		return
 	}
+	if err := validateScope(c); err != nil {
+		g.reply(rq, nil, err)
+		return
+	}
 	h := &pullHost{watchHost: watchHost{g.h, g}, rq: rq, c: c}
 	find(g, rq, h.look, func(f subscribed) { g.pulls.Start(h, c, f.s, f.t) })
+}
+
+func validateScope(c *call.Pull) *model.Error {
+	switch {
+	case c.Scope == nil:
+		return nil
+	case c.Detached == nil || c.PullSequence != 0:
+		return model.Invalid("scope", "requires detached leases, and no pull_sequence")
+	}
+	return c.Scope.Validate()
 }
 
 // pullHost implements pull.Host for one request.
@@ -48,7 +62,14 @@ type pullHost struct {
 
 // look finds the subscription in a catalog whose cluster version allows the pull.
 func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
-	found, err := lookSubscription(h.c.Subscription, named{})(catalog)
+	var scope named
+	if h.c.Scope != nil {
+		scope = highestOf("scope", h.c.Scope.Partitions)
+	}
+	found, err := lookSubscription(h.c.Subscription, scope)(catalog)
+	if err == nil && h.c.Scope != nil {
+		err = checkShareConsumer(catalog, found.s)
+	}
 	if err == nil && h.c.Detached != nil {
 		err = compat.Feature{Name: "a pull with detached leases", Since: compat.V2}.Check(catalog)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -319,9 +318,7 @@ func (r *redriving) address(l *letter, t *model.Topic) outbox.Destination {
 			l.err = fmt.Errorf("subscription %.260q does not exist", ref)
 		}
 	}
-	l.Attributes = slices.DeleteFunc(l.Attributes, func(a batch.Attribute) bool {
-		return strings.HasPrefix(a.Name, deadletter.NativePrefix)
-	})
+	l.Attributes = deadletter.WithoutOrigin(l.Attributes)
 	if err := l.Check("message", maxMessage(t)); err != nil {
 		l.err = err
 	}

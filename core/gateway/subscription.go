@@ -24,7 +24,23 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 		return
 	}
 	names := partitionsOf("up_to.partition", c.UpTo, c.Offsets)
-	g.subscription(rq, c.Subscription, names, func(s *model.Subscription, t *model.Topic) {
+	if c.WhileLeased && len(c.Deliveries) == 0 {
+		g.reply(rq, nil, model.Invalid("offsets.deliveries", "must name the leases"))
+		return
+	}
+	if _, _, err := model.SplitRef("subscription", c.Subscription); err != nil {
+		g.reply(rq, nil, err)
+		return
+	}
+	look := func(catalog model.Catalog) (subscribed, *model.Error) {
+		found, err := lookSubscription(c.Subscription, names)(catalog)
+		if err == nil && c.WhileLeased {
+			err = checkShareConsumer(catalog, found.s)
+		}
+		return found, err
+	}
+	find(g, rq, look, func(f subscribed) {
+		s, t := f.s, f.t
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			upTo, _ := within(parts, c.UpTo, nil)
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
@@ -34,7 +50,7 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 				deliveries = nil
 			}
 			return &call.AckCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
-				UpTo: upTo, Offsets: offsets, Ends: ends, Deliveries: deliveries}
+				UpTo: upTo, Offsets: offsets, Ends: ends, Deliveries: deliveries, WhileLeased: c.WhileLeased}
 		}
 		if s.Settings.Mode == model.ModeShared { // its coordinator never asks for the ends of the logs
 			askFor(g, rq, s.Coordinator, req(nil, nil), func(acked *call.Acked) {
@@ -60,6 +76,9 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 		if err == nil && c.Reject {
 			err = checkReject(catalog, found.s)
 		}
+		if err == nil && c.MemberLost {
+			err = checkShareConsumer(catalog, found.s)
+		}
 		return found, err
 	}
 	find(g, rq, look, func(f subscribed) {
@@ -77,7 +96,8 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
 			return &call.NackCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				Offsets: offsets, Deliveries: deliveries, Delay: c.Delay, Ends: ends,
-				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail, Unavailable: unavailable}
+				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail, Unavailable: unavailable,
+				MemberLost: c.MemberLost && !unsent && !c.Reject}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
 			g.reply(rq, &call.Empty{}, firstFailed(results))

@@ -40,6 +40,7 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	if s.clusterVersion >= compat.V6 {
 		c.Bool(&s.policy.Suspended)
+		wire.Slice(c, &s.groupConfigs, pointed(call.CodeGroupConfig))
 	}
 	s.codeRecords(c)
 	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {

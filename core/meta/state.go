@@ -48,6 +48,7 @@ type state struct {
 	producers     []producer            // by id
 	brokers       []model.Broker        // by id
 	lastBroker    int32
+	groupConfigs  []*model.GroupConfig // by name
 
 	// The rest is not replicated.
 	index              indexes
@@ -68,6 +69,8 @@ type indexes struct {
 	group            map[model.GroupID]*model.Group
 	producer         map[string]int           // place in producers
 	formerName       map[model.TopicID]string // of a detached topic, which its subscriptions keep
+
+	shareGroup map[string][]*model.Subscription // by reference
 }
 
 func found(f Founding) *state {
@@ -101,6 +104,7 @@ func (s *state) reindex() {
 		alias:            map[string]*model.Subscription{},
 		group:            map[model.GroupID]*model.Group{},
 		formerName:       map[model.TopicID]string{},
+		shareGroup:       map[string][]*model.Subscription{},
 	}
 	for _, t := range s.topics {
 		s.index.topic[t.Name], s.index.topicByID[t.ID] = t, t
@@ -262,6 +266,7 @@ func (s *state) putSubscription(d *model.Subscription) {
 	ref := d.Ref()
 	if old := s.index.subscription[ref]; old != nil {
 		s.totals.countSubscription(old, -1)
+		s.unindexShareGroup(old)
 	}
 	s.totals.countSubscription(d, 1)
 	s.subscriptions = sorted.Put(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
@@ -271,6 +276,7 @@ func (s *state) putSubscription(d *model.Subscription) {
 
 func (s *state) indexSubscription(d *model.Subscription) {
 	s.index.subscription[d.Ref()], s.index.subscriptionByID[d.ID] = d, d
+	s.indexShareGroup(d)
 	if d.Alias != "" {
 		s.index.alias[d.Alias] = d
 	}
@@ -290,6 +296,7 @@ func (s *state) dropSubscriptions(list ...*model.Subscription) {
 		delete(s.index.subscription, d.Ref())
 		delete(s.index.subscriptionByID, d.ID)
 		delete(s.index.alias, d.Alias)
+		s.unindexShareGroup(d)
 		s.diff.AddSubscription(d.ID)
 		affectsTopic = affectsTopic || d.DetachedTopic != "" || d.Retention != 0
 	}

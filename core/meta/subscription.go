@@ -41,7 +41,7 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	if len(s.subscriptions) >= maxSubscriptions {
 		return full("subscriptions", maxSubscriptions, "delete some")
 	}
-	if err := s.checkPushLimit(model.Push{}, settings.Push); err != nil {
+	if err := cmp.Or(s.checkPushLimit(model.Push{}, settings.Push), s.checkAutomatic(r.Settings)); err != nil {
 		return err
 	}
 	if err := s.checkSubscriptionRoom(subscriptionBytes(settings.Filter, r.StartsAt)); err != nil {
@@ -115,6 +115,9 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	if r.Settings.KeyOrdered && !old.Settings.KeyOrdered {
 		return model.Errorf(model.FailedPrecondition,
 			"key_ordered cannot be changed for %q; create another subscription", r.Subscription)
+	}
+	if r.Settings.Automatic != 0 {
+		return model.Invalid("created_by_share_group", "cannot be changed")
 	}
 	d := *old
 	set, asked := &d.Settings, r.Settings

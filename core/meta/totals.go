@@ -14,6 +14,9 @@ type totals struct {
 	deadLetterSources map[string]int // subscriptions, by the name of their dead-letter topic
 	replicas          map[placeKey]int
 	leaders           map[placeKey]int // preferred ones
+
+	automaticSubscriptions int
+	groupConfigBytes       int
 }
 
 // groupClass distinguishes the groups that placement counts differently.
@@ -53,6 +56,9 @@ func (s *state) recount() totals {
 	for _, g := range s.groups {
 		sum.countGroup(g, classOf(s.index.topicByID[g.Topic]), 1)
 	}
+	for _, c := range s.groupConfigs {
+		sum.groupConfigBytes += groupConfigBytes(c)
+	}
 	return sum
 }
 
@@ -67,6 +73,9 @@ func (sum *totals) countSubscription(d *model.Subscription, sign int) {
 	sum.subscriptionBytes += sign * subscriptionBytes(d.Settings.Filter, d.StartsAt)
 	if d.Settings.Push.URL != "" {
 		sum.pushSubscriptions += sign
+	}
+	if d.Settings.Automatic == model.On {
+		sum.automaticSubscriptions += sign
 	}
 	if name := d.Settings.DeadLetterTopic; name != "" {
 		addCount(sum.deadLetterSources, name, sign)
@@ -95,5 +104,6 @@ func addCount[K comparable](counts map[K]int, key K, n int) {
 func (sum *totals) equal(o totals) bool {
 	return sum.labelBytes == o.labelBytes && sum.subscriptionBytes == o.subscriptionBytes &&
 		sum.pushSubscriptions == o.pushSubscriptions && maps.Equal(sum.deadLetterSources, o.deadLetterSources) &&
+		sum.automaticSubscriptions == o.automaticSubscriptions && sum.groupConfigBytes == o.groupConfigBytes &&
 		maps.Equal(sum.replicas, o.replicas) && maps.Equal(sum.leaders, o.leaders)
 }

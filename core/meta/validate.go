@@ -50,6 +50,10 @@ func validate(req call.Request) *model.Error {
 	case *call.DeleteSubscription:
 		_, _, err := model.SplitRef("subscription", r.Subscription)
 		return err
+	case *call.ConfigureGroup:
+		return validateGroupConfig(&r.Config)
+	case *call.UnbindShareGroup:
+		return model.ValidateGroupName("group", r.Group)
 	case *call.ChangePolicy:
 		return r.Validate()
 	case *call.OpenOwnedProducer:
@@ -132,7 +136,7 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 // validateTogether looks at what fields mean to each other.
 func validateTogether(s model.SubscriptionSettings) *model.Error {
 	switch {
-	case s.MaxAttempts > 0 && s.DeadLetterTopic == "":
+	case s.Discards() && s.Automatic != model.On:
 		return model.Invalid("max_delivery_attempts",
 			"requires a dead_letter_topic for messages that exhaust their attempts")
 	case s.MaxAttempts == 0 && s.DeadLetterTopic != "":
@@ -143,6 +147,8 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
 	case s.Push.URL.IsSet() && s.Mode != model.ModeShared:
 		return model.Invalid("push", "requires shared mode; add key order to keep the order of each key")
+	case s.ShareGroup != "" && s.Mode != model.ModeShared:
+		return model.Invalid("share_group", "requires shared mode")
 	case s.ExactlyOnce == model.On && s.Mode != model.ModeShared:
 		return model.Invalid("exactly_once_delivery", "requires shared mode")
 	case s.ExactlyOnce == model.On && s.Push.URL.IsSet():

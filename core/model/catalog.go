@@ -140,6 +140,10 @@ type SubscriptionSettings struct {
 	StuckAfter     time.Duration // 0: DefaultStuckAfter
 	// ExactlyOnce is Pub/Sub's exactly-once delivery. It admits only pulls with call.Buffered.
 	ExactlyOnce Toggle
+	// ShareGroup is the Kafka share group that uses the subscription, and Automatic says that the group has created it.
+	// Only call.BindShareGroup sets them.
+	ShareGroup string
+	Automatic  Toggle
 }
 
 // Toggle is a setting that is on or off. In a request, 0 leaves it as it is. Off is stored as 0.

@@ -112,7 +112,7 @@ func (m *Machine) flushAcks(h host.Group) {
 	c.partial = compat.Active(h.Catalog()) >= compat.V4
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
-		if m.checksDeliveries(w.id) {
+		if req.WhileLeased || m.checksDeliveries(w.id) {
 			c.leases = appendAckedLeases(c.leases, len(c.acks), req)
 		}
 		c.acks = append(c.acks, ack{w.id, req.Member, req.Generation, w.items})

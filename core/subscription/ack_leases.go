@@ -18,7 +18,8 @@ type ackedLease struct {
 	ack       uint32 // index in ackCommand.acks
 	partition model.Partition
 	interval
-	delivery uint64
+	delivery    uint64
+	whileLeased bool // see call.Ack; the same for all ranges of an ack
 }
 
 func codeAckedLeases(c *wire.Codec, leases *[]ackedLease) {
@@ -51,7 +52,8 @@ func appendAckedLeases(leases []ackedLease, index int, req *call.AckCursors) []a
 				continue
 			}
 		}
-		leases = append(leases, ackedLease{uint32(index), o.Partition, interval{o.Offset, o.Offset + 1}, delivery})
+		leases = append(leases, ackedLease{ack: uint32(index), partition: o.Partition,
+			interval: interval{o.Offset, o.Offset + 1}, delivery: delivery, whileLeased: req.WhileLeased})
 	}
 	slices.SortStableFunc(leases[first:], compareAckedLeases)
 	return leases

@@ -51,6 +51,8 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 		m.breakerApplied(h, c)
 	case *skipMessageCommand:
 		m.skipMessageApplied(h, p, c, out)
+	case *discardCommand:
+		m.discardApplied(h, c.id)
 	case *letterCommand:
 		m.letterApplied(h, c.id, c.source, false)
 	case *letteredCommand:

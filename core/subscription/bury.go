@@ -66,6 +66,9 @@ type asked struct {
 // bury takes every partition's dead letters one step further.
 func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
 	t, room := m.terms(h, st.id), letterRoom{}
+	if t.discards {
+		m.discardExhausted(h, st, ls, &t)
+	}
 	for i := range st.partitions {
 		p, part := model.Partition(i), &st.partitions[i]
 		offset, condemned := part.condemned(&t)
@@ -73,7 +76,7 @@ func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
 			offset = mv.offset
 		}
 		b := ls.burials[p]
-		if !condemned && part.letters.move == nil {
+		if (!condemned || t.discards) && part.letters.move == nil {
 			if b != nil && b.ask == 0 && !b.busy {
 				delete(ls.burials, p)
 			}
@@ -310,6 +313,10 @@ func letterAttributes(h host.Group, st *subscription, p model.Partition, res *ex
 	}
 	// The publisher's values would pass for the broker's.
 	out := slices.DeleteFunc(slices.Clone(own), deadletter.IsOrigin)
+	if def, ok := h.Catalog().SubscriptionByID(st.id); ok && def.Settings.ShareGroup != "" {
+		out = slices.DeleteFunc(out, deadletter.IsKafkaOrigin)
+		deadletter.AddKafkaOrigin(added, def.Settings.ShareGroup)
+	}
 	if res.decodeError != "" {
 		added[AttributeDecodeError] = res.decodeError
 	}

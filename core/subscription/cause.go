@@ -110,6 +110,9 @@ func (m *Machine) withReason(h host.Group, c command, waits []*wait) command {
 		req := waits[0].req.(*call.NackCursors)
 		// A detail proves that the version is active, even if the local catalog lags.
 		why, supported = m.nackReason(h, waits[0], req.Detail), supported || req.Detail != nil
+		if req.MemberLost {
+			why.cause, supported = causeMemberLost, true
+		}
 	}
 	// A breaker proves that version 6 is active, too, and needs the limit to keep its budget.
 	st := m.state.subscriptions[subscriptionOf(inner)]

@@ -54,6 +54,7 @@ const (
 	kindPause       kind = 26
 	kindBreaker     kind = 27
 	kindSkipMessage kind = 28
+	kindDiscard     kind = 29
 )
 
 // command is what an entry does to the state.
@@ -269,6 +270,8 @@ func newCommand(k kind) command {
 		return &breakerCommand{}
 	case kindSkipMessage:
 		return &skipMessageCommand{}
+	case kindDiscard:
+		return &discardCommand{}
 	}
 	return nil
 }
@@ -287,6 +290,8 @@ var commandFields = map[kind]tagged.Fields[command]{
 			(*wire.Codec).Bool),
 		tagged.List(2, "an ack that names its deliveries", compat.V5,
 			func(c command) *[]ackedLease { return &c.(*ackCommand).leases }, codeAckedLeases),
+		tagged.Each(3, "using share groups", compat.V6, func(c command) []ackedLease { return c.(*ackCommand).leases },
+			func(l *ackedLease) *bool { return &l.whileLeased }, (*wire.Codec).Bool),
 	),
 	kindDetachedLease: leaseFields(),
 	kindScanningLease: leaseFields(),

@@ -144,6 +144,10 @@ type terms struct {
 	breaker bool   // the subscription should have a circuit breaker
 	probing bool   // it is open
 	quota   uint64 // new leases that a pause or the breaker allows; see memberTerms
+
+	shareGroup bool        // a Kafka share group uses the subscription
+	discards   bool        // see model.SubscriptionSettings.Discards
+	scope      *call.Scope // of the pull that is being served
 }
 
 // terms reads a subscription's settings. A node may be without a catalog for a moment, when
@@ -163,6 +167,7 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
 		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
 		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), quota: breaker.Unlimited,
+		shareGroup: s.ShareGroup != "", discards: s.Discards(),
 	}
 	t.maxBackoff = max(t.minBackoff, cmp.Or(s.MaxBackoff, model.DefaultMaxBackoff))
 	t.session = min(max(t.session, minSessionTimeout), maxSessionTimeout)

@@ -23,6 +23,7 @@ const reservationTimeout = 250 * time.Millisecond
 // reservation is an admitted pull whose lease entry has not been applied yet.
 type reservation struct {
 	session  uint64
+	scope    *call.Scope
 	messages uint64 // 0: the pull watches the end of the log
 	expires  model.Mono
 	ranges   []offered // if it reserves ranges; see reserve.go
@@ -37,7 +38,7 @@ type readAhead struct {
 
 // recordRead notes what a session's pull has read.
 func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
-	if i := slices.IndexFunc(d.reservations, func(r reservation) bool { return r.session == session }); i >= 0 {
+	if i := slices.IndexFunc(d.reservations, func(r reservation) bool { return r.isOf(session, req.Scope) }); i >= 0 {
 		d.reservations[i].read = true
 	}
 	if d.summary != nil {
@@ -61,34 +62,40 @@ func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
 }
 
 // known counts the messages of a partition that are known to exist and can be leased.
-func (d *sharedDelivery) known(b *backlog, p model.Partition) uint64 {
+func (d *sharedDelivery) known(b *backlog, p model.Partition, t *terms) uint64 {
 	part, read, n := &d.st.partitions[p], d.at(p).read, b.partitions[p].ready
 	if edge := part.edge(); edge < read.end {
-		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), part.windowRoom())
+		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), t.windowRoom(part))
 	}
 	return n
 }
 
-// supply estimates the messages of all partitions that pulls can take.
+// supply estimates the messages that the pulls of one scope can take.
 type supply struct {
+	scope  *call.Scope
 	known  uint64
 	shared uint64 // among pulls without ranges of their own
 	open   bool   // some partition can deliver
 }
 
-// supply is computed once for all the pulls that an entry wakes.
-func (d *sharedDelivery) supply(b *backlog) *supply {
-	if b.supply == nil {
-		s := &supply{}
-		for i := range d.st.partitions {
-			known := d.known(b, model.Partition(i))
-			s.known += known
-			s.shared += min(known, max(d.at(model.Partition(i)).read.messages, 1))
-			s.open = s.open || d.st.partitions[i].windowRoom() > 0
-		}
-		b.supply = s
+// supply is computed once for a run of pulls with one scope, as an entry wakes them.
+func (d *sharedDelivery) supply(b *backlog, t *terms) *supply {
+	if b.supply != nil && b.supply.scope.Equal(t.scope) {
+		return b.supply
 	}
-	return b.supply
+	s := &supply{scope: t.scope}
+	for i := range d.st.partitions {
+		p := model.Partition(i)
+		if !t.scope.Has(p) {
+			continue
+		}
+		known := d.known(b, p, t)
+		s.known += known
+		s.shared += min(known, max(d.at(p).read.messages, 1))
+		s.open = s.open || t.windowRoom(&d.st.partitions[i]) > 0
+	}
+	b.supply = s
+	return s
 }
 
 // waitsItsTurn reports whether a pull stays behind the reservations, which hold so many messages.
@@ -113,25 +120,23 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 	if b.member(keyHolder(req, s.joined)).keyReady {
 		return true // no other member can take these messages
 	}
-	supply := d.supply(b).shared
+	supply := d.supply(b, t).shared
 	if t.total != 0 {
 		supply = min(supply, t.total-min(b.leased, t.total))
 	}
-	if supply == 0 && !d.supply(b).open {
+	if supply == 0 && !d.supply(b, t).open {
 		return false
 	}
-	want, reserved := min(uint64(req.MaxMessages), b.room(s.joined, t)), uint64(0)
+	want := min(uint64(req.MaxMessages), b.room(s.joined, t))
 	if len(b.suspects) > 0 {
 		want = min(want, 1)
 	}
-	for _, r := range d.reservations {
-		reserved += r.messages
-	}
-	if len(d.reservations) > 0 && reserved >= supply && d.waitsItsTurn(w, reserved, now) {
+	pulls, reserved := d.reservedAhead(req.Scope)
+	if pulls > 0 && reserved >= supply && d.waitsItsTurn(w, reserved, now) {
 		w.queued = true
 		return false
 	}
-	r := reservation{session: s.joined, messages: min(want, supply-min(reserved, supply)),
+	r := reservation{session: s.joined, scope: req.Scope, messages: min(want, supply-min(reserved, supply)),
 		expires: now.Add(reservationTimeout)}
 	if c.overtaken > 0 && req.Wait <= 0 {
 		r.messages = max(r.messages, min(want, 1)) // the pulls that lost with it retry one by one
@@ -161,9 +166,9 @@ func (d *sharedDelivery) searches(b *backlog) bool {
 	return d.st.keyed || d.ls.settings.Filter != "" || len(b.suspects) > 0
 }
 
-// release ends a session's reservation.
-func (d *sharedDelivery) release(session uint64) {
-	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return r.session == session })
+// release ends a pull's reservation.
+func (d *sharedDelivery) release(session uint64, scope *call.Scope) {
+	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return r.isOf(session, scope) })
 }
 
 func (d *sharedDelivery) forgetSessions() {
@@ -204,7 +209,11 @@ func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedF
 	b := d.backlog(h, t)
 	for p := range d.st.partitions {
 		part, pb := &d.st.partitions[p], &b.partitions[p]
-		if _, isGranted := granted.first[model.Partition(p)]; !isGranted && p >= len(granted.first) && part.edge() == 0 {
+		if !t.scope.Has(model.Partition(p)) {
+			continue
+		}
+		_, isGranted := granted.first[model.Partition(p)]
+		if !isGranted && p >= len(granted.first) && part.edge() == 0 {
 			return true // the partition was added after the grant
 		}
 		if pb.ready == 0 && !b.member(mb.joined).keyReady {

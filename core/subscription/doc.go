@@ -18,6 +18,7 @@
 //	handover.go members' reports, and the waits for their handlers
 //	linger.go   pulls that wait for something to get
 //	letters.go  dead letters in the state; bury.go the leader's work on them
+//	discard.go  exhausted messages of a share group without dead letters
 //	cause.go    why attempts failed
 //	pass.go     what a filter does not want; delay.go  timers that survive a failover
 //	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
@@ -38,6 +39,7 @@
 //	compete.go, giveback.go  pulls; nacks, extensions and ends of leases
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
 //	offer.go      the order of a grant; reserve.go  ranges for one pull; lookahead.go  passing busy keys
+//	scope.go      pulls of only some partitions
 //	runs.go       leases of many messages
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
 //	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session

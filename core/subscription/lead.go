@@ -71,6 +71,9 @@ type leadSubscription struct {
 	skips     recentSkips
 	gate      breaker.Gate
 	blocking  *place // the last probe, if it has failed again and holds up other messages
+
+	discarding bool       // a discardCommand is under way
+	discardAt  model.Mono // when to propose one again that raft has dropped
 }
 
 // session is a member's.
@@ -112,7 +115,7 @@ func (l *lead) subscription(id model.SubscriptionID) *leadSubscription {
 	ls := l.subscriptions[id]
 	if ls == nil {
 		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never, resumeAt: model.Never,
-			burials: map[model.Partition]*burial{}}
+			burials: map[model.Partition]*burial{}, discardAt: model.Never}
 		l.subscriptions[id] = ls
 	}
 	return ls
@@ -221,6 +224,9 @@ func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription)
 		}
 	}
 	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls), ls.resumeAt, ls.gate.TripAt())
+	if t.discards {
+		at = min(at, ls.discardAt)
+	}
 	if st.ending && ls.ending == 0 {
 		at = min(at, ls.endAt)
 	}

@@ -75,20 +75,21 @@ func (m *Machine) wake(h host.Group, id model.SubscriptionID) {
 	ls.lingering = nil
 	m.lead.lingering -= len(waits)
 	var elsewhere []model.SubscriptionID
-	stalled, now := false, h.Now()
+	var stalled stalledScopes
+	now := h.Now()
 	for _, w := range waits {
 		if w.gone {
 			continue
 		}
 		// Without key order, the reservations that hold one queued pull back hold those behind it too.
 		// They end with another wake, so serving the whole queue now would only cost time.
-		if stalled && w.queued && now < w.until && w.req.(*call.Grant).Wait > 0 {
+		if stalled.holdsBack(w, now) {
 			m.requeue(h, w, ls, w.until)
 			continue
 		}
 		m.serve(h, w)
-		if n := len(ls.lingering); w.queued && n > 0 && ls.lingering[n-1] == w {
-			stalled = !m.state.subscriptions[id].keyed
+		if n := len(ls.lingering); w.queued && n > 0 && ls.lingering[n-1] == w && !m.state.subscriptions[id].keyed {
+			stalled = append(stalled, w.req.(*call.Grant).Scope)
 		}
 		if w.parked && w.id != id && !slices.Contains(elsewhere, w.id) {
 			elsewhere = append(elsewhere, w.id) // its name means another subscription by now

@@ -129,6 +129,10 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 		Failing: s.ls.health.Failing(now),
 		Window:  s.ls.health.Window(now),
 	}
+	if dropped := s.st.discards; dropped.count > 0 {
+		d.Health.Discards = call.Discards{Count: dropped.count, LastAgo: time.Duration(age - dropped.lastAt),
+			Last: call.PartitionOffset{Partition: dropped.last.partition, Offset: dropped.last.offset}}
+	}
 	if len(s.st.members) == 0 {
 		d.Health.UnattendedFor = time.Duration(age - s.st.used)
 		// The coordinator learns of a subscription with its first request, which may be this one.

@@ -67,7 +67,10 @@ func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved
 	ahead := int(d.m.aheadLimit(h))
 	for i := range d.st.partitions {
 		n, part, pb := model.Partition(i), &d.st.partitions[i], &d.summary.partitions[i]
-		edge, full := part.edge(), part.windowRoom() == 0
+		if !t.scope.Has(n) {
+			continue
+		}
+		edge, full := part.edge(), t.windowRoom(part) == 0
 		if full && !d.st.keyed && pb.ready == 0 {
 			continue
 		}

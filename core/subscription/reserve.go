@@ -51,10 +51,9 @@ func (d *sharedDelivery) mayReserve(h host.Group, req *call.Grant, want uint64, 
 		compat.Active(h.Catalog()) < compat.V3 {
 		return false
 	}
-	for _, r := range d.reservations {
-		want += r.messages
-	}
-	return d.supply(b).known >= want && (t.total == 0 || b.leased+want <= t.total)
+	_, reserved := d.reservedAhead(req.Scope)
+	want += reserved
+	return d.supply(b, t).known >= want && (t.total == 0 || b.leased+want <= t.total)
 }
 
 // reserveRanges returns ranges with the messages that a pull wants, or nil if it must reserve a count.
@@ -77,12 +76,12 @@ func (d *sharedDelivery) reserveRanges(h host.Group, req *call.Grant, order turn
 	missing := want
 	for i := range ranges {
 		o, part := &ranges[i], &d.st.partitions[ranges[i].Partition]
-		if reserved[o.Partition].within(part.edge(), noEnd)+missing > part.windowRoom() {
+		if reserved[o.Partition].within(part.edge(), noEnd)+missing > t.windowRoom(part) {
 			return nil
 		}
 		o.limit(missing)
 		if missing -= o.countBelow(d.knownEnd(o.Partition)); missing == 0 {
-			d.reservations = append(d.reservations, reservation{session: session, messages: want,
+			d.reservations = append(d.reservations, reservation{session: session, scope: req.Scope, messages: want,
 				expires: h.Now().Add(reservationTimeout), ranges: ranges[:i+1]})
 			return ranges[:i+1]
 		}
@@ -91,9 +90,9 @@ func (d *sharedDelivery) reserveRanges(h host.Group, req *call.Grant, order turn
 }
 
 // endReservations drops the expired reservations, and that of a session which pulls again.
-func (d *sharedDelivery) endReservations(session uint64, now model.Mono) {
+func (d *sharedDelivery) endReservations(session uint64, scope *call.Scope, now model.Mono) {
 	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool {
-		ends := r.expires <= now || r.session == session
+		ends := r.expires <= now || r.isOf(session, scope)
 		if ends && len(r.ranges) > 0 && !r.read {
 			d.rangesFrom = now.Add(rangePause)
 		}

@@ -258,6 +258,15 @@ groups:
         annotations:
           summary: "{{ $labels.subscription }} has dead-lettered messages in the last ten minutes"
           runbook: docs/operations/runbook.md#tapedeckdeadlettersarriving
+      - alert: TapedeckMessagesDiscarded
+        # The diagnosis also covers a message that was dropped before the first scrape.
+        expr: >-
+          max by (job, subscription) (tapedeck_subscription_alarm{cause="discarding"}) == 1
+          or increase(max by (job, subscription) (tapedeck_subscription_discarded_total)[10m:15s]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has dropped messages in the last ten minutes"
+          runbook: docs/operations/runbook.md#tapedeckmessagesdiscarded
       - alert: TapedeckSubscriptionPausedLong
         expr: max by (job, subscription) (tapedeck_subscription_paused_seconds{subscription!~".*/(_snapshot[.].*|redrive)"}) > 3600
         keep_firing_for: 2m

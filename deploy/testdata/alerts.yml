@@ -87,6 +87,8 @@ TapedeckSubscriptionFallingBehind:
   - ['tapedeck_subscription_alarm{cause="limit"}', 0+0x200, 1+0x200]
 TapedeckDeadLettersArriving:
   - ['tapedeck_subscription_dead_letters_total', 5+0x200, 5+1x200]
+TapedeckMessagesDiscarded:
+  - ['tapedeck_subscription_discarded_total', 5+0x200, 5+1x200]
 TapedeckSubscriptionPausedLong:
   - ['tapedeck_subscription_paused_seconds', 0+0x150 0+60x50, 0+60x200]
 TapedeckDeadLettersBlocked:

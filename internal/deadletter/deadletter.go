@@ -19,6 +19,30 @@ func IsOrigin(a batch.Attribute) bool {
 	return strings.HasPrefix(a.Name, NativePrefix) || strings.HasPrefix(a.Name, GooglePrefix)
 }
 
+// KafkaPrefix begins the headers that Kafka adds to a share group's dead letters.
+const KafkaPrefix = "__dlq.errors."
+
+// IsKafkaOrigin reports whether an attribute is one of those headers.
+func IsKafkaOrigin(a batch.Attribute) bool { return strings.HasPrefix(a.Name, KafkaPrefix) }
+
+// AddKafkaOrigin adds Kafka's headers to the native attributes of a share group's dead letter. Unlike Google's they are
+// stored, because Kafka consumers get stored batches.
+func AddKafkaOrigin(attributes map[string]string, group string) {
+	attributes[NativePrefix+"share-group"] = group
+	for _, names := range [][2]string{{"topic", "topic"}, {"partition", "partition"}, {"offset", "offset"},
+		{"group", "share-group"}, {"delivery.count", "attempts"}, {"message", "reason"}} {
+		attributes[KafkaPrefix+names[0]] = attributes[NativePrefix+names[1]]
+	}
+}
+
+// WithoutOrigin removes the attributes that dead-lettering has added. It modifies its argument.
+func WithoutOrigin(attributes []batch.Attribute) []batch.Attribute {
+	hasKafkaOrigin := Native(attributes, "share-group") != ""
+	return slices.DeleteFunc(attributes, func(a batch.Attribute) bool {
+		return strings.HasPrefix(a.Name, NativePrefix) || (hasKafkaOrigin && IsKafkaOrigin(a))
+	})
+}
+
 // WithGoogleAttributes returns a dead letter's attributes with Google's derived from the native ones.
 // It returns those of other messages unchanged, and never modifies its argument.
 func WithGoogleAttributes(attributes []batch.Attribute) []batch.Attribute {

@@ -26,10 +26,11 @@ const (
 	Limit
 	Delayed
 	Blocked
+	Discarding
 )
 
 var causeNames = [...]string{"unknown", "ok", "no_consumer", "retrying", "stuck", "running", "hung", "failing",
-	"behind", "too_slow", "paused", "limit", "delayed", "blocked"}
+	"behind", "too_slow", "paused", "limit", "delayed", "blocked", "discarding"}
 
 // String returns the cause's name in metrics.
 func (c Cause) String() string { return causeNames[c] }
@@ -44,6 +45,8 @@ const (
 	AlarmAfter = time.Minute
 	// LongPause is how long a pause without an end must last before it is an alarm.
 	LongPause = time.Hour
+	// DiscardAlarm is how long a dropped message is an alarm.
+	DiscardAlarm = 10 * time.Minute
 )
 
 // Diagnosis is the main finding. The fields after Advice are set if they apply.
@@ -74,7 +77,8 @@ func Of(r *call.GetSubscriptionResult) Diagnosis {
 	if s.health.Pause.Paused {
 		return s.paused()
 	}
-	finders := []func() *Diagnosis{s.blocked, s.failing, s.noConsumer, s.stuck, s.hung, s.delayed, s.limited, s.behind}
+	finders := []func() *Diagnosis{s.blocked, s.failing, s.noConsumer, s.stuck, s.hung, s.delayed, s.limited, s.behind,
+		s.discarding}
 	if !s.health.Known() {
 		finders = []func() *Diagnosis{s.blocked, s.noConsumer, s.limited, s.unknown}
 	}

@@ -57,6 +57,9 @@ func (s *subject) failing() *Diagnosis {
 		s.describeOpenBreaker(d)
 	case run.Unavailable || breaker.State != call.BreakerOff:
 		d.Advice += " Delivery resumes by itself."
+	case s.settings.Discards():
+		d.Advice += fmt.Sprintf(" Messages are dropped after their last attempt; stop that with "+
+			"`tapedeck subscription pause %s`.", s.ref)
 	case s.settings.MaxAttempts > 0:
 		d.Advice += fmt.Sprintf(" Messages are using up their attempts; stop that with `tapedeck subscription pause %s`.",
 			s.ref)
@@ -95,7 +98,7 @@ func (s *subject) describeOpenBreaker(d *Diagnosis) {
 		return max(1, p.Health.Failed.For)
 	})
 	// Otherwise probes reach other messages by themselves, and the hint would only tempt to drop good ones.
-	isAtDeadEnd := isSpent || (s.settings.MaxAttempts == 0 && (!s.isShared() || s.settings.KeyOrdered))
+	isAtDeadEnd := isSpent || (s.settings.DeadLetterTopic == "" && (!s.isShared() || s.settings.KeyOrdered))
 	if p == nil || !isAtDeadEnd {
 		return
 	}
@@ -110,10 +113,24 @@ func (s *subject) describeOpenBreaker(d *Diagnosis) {
 
 func (s *subject) skipHint(m call.PartitionOffset) string {
 	command := fmt.Sprintf("tapedeck subscription skip %s %d/%d", s.ref, m.Partition, m.Offset)
-	if s.settings.MaxAttempts == 0 {
+	if s.settings.DeadLetterTopic == "" {
 		return "drop this one with `" + command + " --discard`"
 	}
 	return "dead-letter this one with `" + command + "`"
+}
+
+// discarding ends as soon as the subscription keeps its messages.
+func (s *subject) discarding() *Diagnosis {
+	dropped := &s.health.Discards
+	if !s.settings.Discards() || dropped.Count == 0 || dropped.LastAgo >= DiscardAlarm {
+		return nil
+	}
+	return &Diagnosis{Cause: Discarding, Alarm: true, Message: &dropped.Last, Duration: dropped.LastAgo,
+		Summary: fmt.Sprintf("Offset %d of partition %d was dropped %s ago, because it has failed and there is no "+
+			"dead-letter topic (%d in all).", dropped.Last.Offset, dropped.Last.Partition,
+			FormatDuration(dropped.LastAgo), dropped.Count),
+		Advice: fmt.Sprintf("Keep such messages with `tapedeck subscription update %s --dead-letter-topic TOPIC`. "+
+			"The topic still has the dropped ones, so a seek delivers them again.", s.ref)}
 }
 
 // stuck also finds a message that is only being retried.

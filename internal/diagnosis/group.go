@@ -17,6 +17,9 @@ const GroupStuckAfter = model.DefaultStuckAfter
 
 // OfGroup diagnoses a consumer group whose partitions have their bounds and backlogs.
 func OfGroup(d *call.GroupDescription) Diagnosis {
+	if d.Type == call.GroupShare {
+		return ofShareGroup(d)
+	}
 	g := group{d}
 	finders := []func() *Diagnosis{g.unavailable, g.endlessRebalance, g.stuck, g.noConsumer, g.behind, g.unmeasured}
 	if !d.Health.Known() {
@@ -36,6 +39,15 @@ func OfGroup(d *call.GroupDescription) Diagnosis {
 		return *first
 	}
 	return g.ok()
+}
+
+// ofShareGroup does not judge the group, whose subscriptions have diagnoses and alerts of their own.
+func ofShareGroup(d *call.GroupDescription) Diagnosis {
+	if len(d.Subscriptions) == 0 {
+		return Diagnosis{Summary: "This share group has no subscription yet."}
+	}
+	return Diagnosis{Summary: "This is a share group, so each of its subscriptions has a diagnosis.",
+		Advice: fmt.Sprintf("See `tapedeck subscription get %s`.", d.Subscriptions[0].Ref)}
 }
 
 // SpareMembers returns the members that have no partition because each topic has fewer partitions than there are

@@ -119,7 +119,7 @@ func (b BrokerConfig) Describe() []ConfigEntry {
 		constant("default.replication.factor", intType, decimal(int64(b.DefaultReplicas)),
 			"The replication factor of a new topic: 3 if the cluster has enough nodes."),
 		constant("delete.topic.enable", booleanType, "true", "Topics can always be deleted."),
-		constant("group.coordinator.rebalance.protocols", listType, "classic", "The protocols of consumer groups."),
+		constant("group.coordinator.rebalance.protocols", listType, "classic,consumer", "The protocols of consumer groups."),
 		constant("log.retention.hours", intType, decimal(int64(model.DefaultRetention.Hours())), retentionDoc),
 		constant("log.retention.ms", longType, millisText(model.DefaultRetention), retentionDoc),
 		constant("num.partitions", intType, decimal(model.DefaultPartitions), "The partition count of a new topic."),

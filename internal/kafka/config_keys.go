@@ -78,7 +78,7 @@ var configKeys = []configKey{
 			s.cleanup.TombstoneRetention = max(durationOf(value), time.Millisecond)
 		}},
 	{name: "errors.deadletterqueue.group.enable", syntax: boolean, byDefault: "false",
-		doc: noEffect + "which has no share groups."},
+		doc: noEffect + "where any topic can take dead letters."},
 	{name: "file.delete.delay.ms", syntax: longFrom(0), byDefault: "60000", synonym: "log.segment.delete.delay.ms",
 		doc: fileDoc},
 	{name: "flush.messages", syntax: longFrom(1), byDefault: maxLong, synonym: "log.flush.interval.messages",

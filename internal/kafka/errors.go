@@ -74,8 +74,12 @@ const (
 	StaleMemberEpoch                   Code = 113
 	MismatchedEndpointType             Code = 114
 	UnsupportedEndpointType            Code = 115
+	InvalidRecordState                 Code = 121
+	ShareSessionNotFound               Code = 122
+	InvalidShareSessionEpoch           Code = 123
 	InvalidRegularExpression           Code = 128
 	RebootstrapRequired                Code = 129
+	ShareSessionLimitReached           Code = 133
 )
 
 // Error is a code with its explanation, which newer protocol versions pass to the client.

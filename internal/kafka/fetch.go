@@ -18,8 +18,8 @@ const joinBytes = 1 << 20
 // compresses them. It uses gzip, because some clients have no other codec unless their user installs it.
 type Encoder struct {
 	Unpack batch.Unpack
-	Gzip   Compress
-	Zstd   bool // the consumer can read it
+	Gzip   Compress // nil: converted batches stay uncompressed
+	Zstd   bool     // the consumer can read it
 }
 
 // LacksCodec reports whether v holds a Kafka batch that the consumer cannot decompress.
@@ -46,7 +46,7 @@ func (e *Encoder) Append(dst []byte, read *call.FetchResult) ([]byte, error) {
 	out := builder{buffer: dst}
 	for _, v := range read.Batches {
 		copies := e.Copies(v, read.Offset, read.Next)
-		compresses := !copies && (read.Compressed || v.Compression() != batch.None)
+		compresses := !copies && e.Gzip != nil && (read.Compressed || v.Compression() != batch.None)
 		// Only a batch that is to be compressed is still open.
 		hasRoom := len(out.buffer)-out.start < joinBytes && v.Next()-out.open.base <= math.MaxInt32
 		appendTime := logAppendTime(v)

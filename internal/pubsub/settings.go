@@ -178,7 +178,7 @@ func subscriptionProto(d *model.Subscription, t *model.Topic) *pubsubpb.Subscrip
 	if settings.ExpireWhenUnusedIn != 0 {
 		out.ExpirationPolicy.Ttl = durationpb.New(settings.ExpireWhenUnusedIn)
 	}
-	if settings.MaxAttempts != 0 {
+	if settings.DeadLetterTopic != "" {
 		out.DeadLetterPolicy = &pubsubpb.DeadLetterPolicy{MaxDeliveryAttempts: int32(settings.MaxAttempts),
 			DeadLetterTopic: topicName(settings.DeadLetterTopic, d.Labels.Get(deadLetterLabel))}
 	}

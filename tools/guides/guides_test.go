@@ -173,3 +173,15 @@ func TestIntegrationKafka(t *testing.T) {
 	r.run("sh '"+testdata+"/run.sh' java "+save("java", "Example.java"), "bob desk")
 	r.run("tapedeck group get billing; tapedeck group get shipping", "orders")
 }
+
+func TestIntegrationReadmeShareGroup(t *testing.T) {
+	r := follow(t, "../../README")
+	_, r.page, _ = strings.Cut(r.page, "## Retries and dead letters for a Kafka client")
+	testdata := must(filepath.Abs("../kafkaclients/testdata"))
+	// run.sh takes a path that is relative to its own directory.
+	python := "sh '" + testdata + "/run.sh' python \"$(realpath --relative-to='" + testdata + "' worker.py)\""
+	r.run("sh '" + testdata + "/run.sh' python-install")
+	r.run("cat >worker.py <<'END'\n"+r.example("python")+"END\n"+
+		strings.ReplaceAll(r.example("sh"), "python3 worker.py", python),
+		"charged 7\n", "nacked on attempt 3 of 3", "charged 2.5\n")
+}

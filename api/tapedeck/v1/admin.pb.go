@@ -2203,9 +2203,14 @@ type GetSubscriptionResponse struct {
 	// Set if the subscription has a circuit breaker.
 	Breaker *BreakerStatus `protobuf:"bytes,37,opt,name=breaker,proto3" json:"breaker,omitempty"`
 	// As in Subscription.
-	ExactlyOnceDelivery bool `protobuf:"varint,38,opt,name=exactly_once_delivery,json=exactlyOnceDelivery,proto3" json:"exactly_once_delivery,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	ExactlyOnceDelivery bool   `protobuf:"varint,38,opt,name=exactly_once_delivery,json=exactlyOnceDelivery,proto3" json:"exactly_once_delivery,omitempty"`
+	ShareGroup          string `protobuf:"bytes,39,opt,name=share_group,json=shareGroup,proto3" json:"share_group,omitempty"`
+	CreatedByShareGroup bool   `protobuf:"varint,40,opt,name=created_by_share_group,json=createdByShareGroup,proto3" json:"created_by_share_group,omitempty"`
+	DiscardsMessages    bool   `protobuf:"varint,41,opt,name=discards_messages,json=discardsMessages,proto3" json:"discards_messages,omitempty"`
+	// The number of messages that were dropped because of discards_messages. A restore resets it.
+	Discarded     uint64 `protobuf:"varint,42,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSubscriptionResponse) Reset() {
@@ -2517,6 +2522,34 @@ func (x *GetSubscriptionResponse) GetExactlyOnceDelivery() bool {
 		return x.ExactlyOnceDelivery
 	}
 	return false
+}
+
+func (x *GetSubscriptionResponse) GetShareGroup() string {
+	if x != nil {
+		return x.ShareGroup
+	}
+	return ""
+}
+
+func (x *GetSubscriptionResponse) GetCreatedByShareGroup() bool {
+	if x != nil {
+		return x.CreatedByShareGroup
+	}
+	return false
+}
+
+func (x *GetSubscriptionResponse) GetDiscardsMessages() bool {
+	if x != nil {
+		return x.DiscardsMessages
+	}
+	return false
+}
+
+func (x *GetSubscriptionResponse) GetDiscarded() uint64 {
+	if x != nil {
+		return x.Discarded
+	}
+	return 0
 }
 
 type isGetSubscriptionResponse_Start interface {
@@ -2982,8 +3015,15 @@ type Subscription struct {
 	StuckAfter *durationpb.Duration `protobuf:"bytes,27,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
 	// Set through the Pub/Sub API. Only clients of that API can then consume the subscription.
 	ExactlyOnceDelivery bool `protobuf:"varint,28,opt,name=exactly_once_delivery,json=exactlyOnceDelivery,proto3" json:"exactly_once_delivery,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The Kafka share group that uses the subscription, if any.
+	ShareGroup string `protobuf:"bytes,29,opt,name=share_group,json=shareGroup,proto3" json:"share_group,omitempty"`
+	// True if that group has created the subscription. It is then deleted with the group or the topic.
+	CreatedByShareGroup bool `protobuf:"varint,30,opt,name=created_by_share_group,json=createdByShareGroup,proto3" json:"created_by_share_group,omitempty"`
+	// True if a message is dropped after its last attempt or a reject. That is so for a subscription that a share
+	// group has created, until it gets a dead-letter topic or unlimited attempts.
+	DiscardsMessages bool `protobuf:"varint,31,opt,name=discards_messages,json=discardsMessages,proto3" json:"discards_messages,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -3223,6 +3263,27 @@ func (x *Subscription) GetStuckAfter() *durationpb.Duration {
 func (x *Subscription) GetExactlyOnceDelivery() bool {
 	if x != nil {
 		return x.ExactlyOnceDelivery
+	}
+	return false
+}
+
+func (x *Subscription) GetShareGroup() string {
+	if x != nil {
+		return x.ShareGroup
+	}
+	return ""
+}
+
+func (x *Subscription) GetCreatedByShareGroup() bool {
+	if x != nil {
+		return x.CreatedByShareGroup
+	}
+	return false
+}
+
+func (x *Subscription) GetDiscardsMessages() bool {
+	if x != nil {
+		return x.DiscardsMessages
 	}
 	return false
 }
@@ -5211,7 +5272,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xba\x0f\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xdb\x10\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5263,7 +5324,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\tdiagnosis\x18# \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12(\n" +
 	"\x05pause\x18$ \x01(\v2\x12.tapedeck.v1.PauseR\x05pause\x124\n" +
 	"\abreaker\x18% \x01(\v2\x1a.tapedeck.v1.BreakerStatusR\abreaker\x122\n" +
-	"\x15exactly_once_delivery\x18& \x01(\bR\x13exactlyOnceDelivery\x1a9\n" +
+	"\x15exactly_once_delivery\x18& \x01(\bR\x13exactlyOnceDelivery\x12\x1f\n" +
+	"\vshare_group\x18' \x01(\tR\n" +
+	"shareGroup\x123\n" +
+	"\x16created_by_share_group\x18( \x01(\bR\x13createdByShareGroup\x12+\n" +
+	"\x11discards_messages\x18) \x01(\bR\x10discardsMessages\x12\x1c\n" +
+	"\tdiscarded\x18* \x01(\x04R\tdiscarded\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
@@ -5307,7 +5373,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x19ListSubscriptionsResponse\x12?\n" +
 	"\rsubscriptions\x18\x01 \x03(\v2\x19.tapedeck.v1.SubscriptionR\rsubscriptions\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xa8\v\n" +
+	"\x10_next_page_token\"\xab\f\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5343,7 +5409,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0fcircuit_breaker\x18\x1a \x01(\bR\x0ecircuitBreaker\x12:\n" +
 	"\vstuck_after\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"stuckAfter\x122\n" +
-	"\x15exactly_once_delivery\x18\x1c \x01(\bR\x13exactlyOnceDelivery\x1a9\n" +
+	"\x15exactly_once_delivery\x18\x1c \x01(\bR\x13exactlyOnceDelivery\x12\x1f\n" +
+	"\vshare_group\x18\x1d \x01(\tR\n" +
+	"shareGroup\x123\n" +
+	"\x16created_by_share_group\x18\x1e \x01(\bR\x13createdByShareGroup\x12+\n" +
+	"\x11discards_messages\x18\x1f \x01(\bR\x10discardsMessages\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +

@@ -57,6 +57,8 @@ const (
 	DiagnosisCause_DIAGNOSIS_CAUSE_DELAYED DiagnosisCause = 12
 	// The broker cannot deliver, for example because a partition or the dead-letter topic is unavailable.
 	DiagnosisCause_DIAGNOSIS_CAUSE_BLOCKED DiagnosisCause = 13
+	// The subscription has dropped a message in the last ten minutes, because it has no dead-letter topic.
+	DiagnosisCause_DIAGNOSIS_CAUSE_DISCARDING DiagnosisCause = 14
 )
 
 // Enum value maps for DiagnosisCause.
@@ -76,6 +78,7 @@ var (
 		11: "DIAGNOSIS_CAUSE_LIMIT",
 		12: "DIAGNOSIS_CAUSE_DELAYED",
 		13: "DIAGNOSIS_CAUSE_BLOCKED",
+		14: "DIAGNOSIS_CAUSE_DISCARDING",
 	}
 	DiagnosisCause_value = map[string]int32{
 		"DIAGNOSIS_CAUSE_UNSPECIFIED": 0,
@@ -92,6 +95,7 @@ var (
 		"DIAGNOSIS_CAUSE_LIMIT":       11,
 		"DIAGNOSIS_CAUSE_DELAYED":     12,
 		"DIAGNOSIS_CAUSE_BLOCKED":     13,
+		"DIAGNOSIS_CAUSE_DISCARDING":  14,
 	}
 )
 
@@ -829,7 +833,7 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\x05state\x18\x01 \x01(\x0e2\x19.tapedeck.v1.BreakerStateR\x05state\x124\n" +
 	"\bopen_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aopenFor\x12=\n" +
 	"\rnext_probe_in\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnextProbeIn\x12*\n" +
-	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeft*\xa2\x03\n" +
+	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeft*\xc2\x03\n" +
 	"\x0eDiagnosisCause\x12\x1f\n" +
 	"\x1bDIAGNOSIS_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DIAGNOSIS_CAUSE_OK\x10\x01\x12\x1f\n" +
@@ -845,7 +849,8 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\x12\x19\n" +
 	"\x15DIAGNOSIS_CAUSE_LIMIT\x10\v\x12\x1b\n" +
 	"\x17DIAGNOSIS_CAUSE_DELAYED\x10\f\x12\x1b\n" +
-	"\x17DIAGNOSIS_CAUSE_BLOCKED\x10\r*}\n" +
+	"\x17DIAGNOSIS_CAUSE_BLOCKED\x10\r\x12\x1e\n" +
+	"\x1aDIAGNOSIS_CAUSE_DISCARDING\x10\x0e*}\n" +
 	"\fBreakerState\x12\x1d\n" +
 	"\x19BREAKER_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BREAKER_STATE_CLOSED\x10\x01\x12\x16\n" +

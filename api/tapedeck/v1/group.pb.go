@@ -419,7 +419,7 @@ type ConsumerGroup struct {
 	// Empty, PreparingRebalance, CompletingRebalance, Stable, or with group.protocol=consumer Assigning or Reconciling.
 	State      string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Generation int32  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	// "consumer" for consumers; empty if the group never had members.
+	// "consumer" for consumers, and "share" for a share group; empty if the group never had members.
 	ProtocolType string `protobuf:"bytes,4,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
 	// The assignor of the current generation.
 	Protocol    string `protobuf:"bytes,5,opt,name=protocol,proto3" json:"protocol,omitempty"`
@@ -429,7 +429,9 @@ type ConsumerGroup struct {
 	// The topics of GetGroupResponse.partitions, by name. Releases up to 0.3.0 do not report them.
 	Topics []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
 	// What the group's commits reveal. Unset from releases before 0.6.0.
-	Diagnosis     *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	Diagnosis *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	// The subscriptions of a share group, as topic/name. They have its lag and its diagnosis.
+	Subscriptions []string `protobuf:"bytes,10,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +525,13 @@ func (x *ConsumerGroup) GetTopics() []string {
 func (x *ConsumerGroup) GetDiagnosis() *Diagnosis {
 	if x != nil {
 		return x.Diagnosis
+	}
+	return nil
+}
+
+func (x *ConsumerGroup) GetSubscriptions() []string {
+	if x != nil {
+		return x.Subscriptions
 	}
 	return nil
 }
@@ -729,7 +738,7 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"partitions\"*\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
-	"\x13DeleteGroupResponse\"\xaa\x02\n" +
+	"\x13DeleteGroupResponse\"\xd0\x02\n" +
 	"\rConsumerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1e\n" +
@@ -741,7 +750,9 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\fmember_count\x18\x06 \x01(\rR\vmemberCount\x12\x15\n" +
 	"\x03lag\x18\a \x01(\x04H\x00R\x03lag\x88\x01\x01\x12\x16\n" +
 	"\x06topics\x18\b \x03(\tR\x06topics\x124\n" +
-	"\tdiagnosis\x18\t \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosisB\x06\n" +
+	"\tdiagnosis\x18\t \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12$\n" +
+	"\rsubscriptions\x18\n" +
+	" \x03(\tR\rsubscriptionsB\x06\n" +
 	"\x04_lag\"\x85\x01\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +

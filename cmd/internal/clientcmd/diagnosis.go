@@ -61,6 +61,8 @@ func partitionDiagnosis(d *tapedeckv1.Diagnosis, x *tapedeckv1.SubscriptionParti
 		isConcerned = true
 	case tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING: // the message that it names is only an example
 		isConcerned = x.GetLag() > 0
+	case tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_DISCARDING:
+		isConcerned = d.GetPartition() == x.GetPartition()
 	case tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_BLOCKED, tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_LIMIT:
 		isConcerned = x.GetError() != nil
 	default:
@@ -94,6 +96,22 @@ func deliveryFacts(s *tapedeckv1.GetSubscriptionResponse) []any {
 		"stuck after", stuckAfterText(s.GetStuckAfter())}
 }
 
+// shareFacts returns the names and values that describe a subscription of a Kafka share group.
+func shareFacts(s *tapedeckv1.GetSubscriptionResponse) []any {
+	if s.GetShareGroup() == "" {
+		return nil
+	}
+	if !s.GetCreatedByShareGroup() {
+		return []any{"share group", cell(s.GetShareGroup())}
+	}
+	policy := "no"
+	if s.GetDiscardsMessages() {
+		policy = "yes, after the last attempt or a reject"
+	}
+	return []any{"share group", cell(s.GetShareGroup()) + " (created by it)", "discards messages", policy,
+		"discarded", s.GetDiscarded()}
+}
+
 func stuckAfterText(d *durationpb.Duration) string {
 	return exactDuration(cmp.Or(d, durationpb.New(model.DefaultStuckAfter)))
 }
@@ -118,7 +136,7 @@ func breakerText(s *tapedeckv1.GetSubscriptionResponse) string {
 	if b.GetState() == tapedeckv1.BreakerState_BREAKER_STATE_OPEN {
 		text += fmt.Sprintf(" for %s, next probe in %s", ago(b.GetOpenFor()), ago(b.GetNextProbeIn()))
 	}
-	if s.GetMaxDeliveryAttempts() > 0 {
+	if s.GetDeadLetterTopic() != "" {
 		text += "; up to " + cli.Count(uint64(b.GetDeadLettersLeft()), "dead letter") + " before the next success"
 	}
 	return text

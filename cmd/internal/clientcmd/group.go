@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"connectrpc.com/connect/v2"
 
@@ -19,7 +20,7 @@ type groupCommands struct {
 	Get      groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
 	Describe groupGetCmd    `cmd:"" help:"Alias for get."`
 	Reset    groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
-	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets."`
+	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets or the subscriptions that it created."`
 }
 
 // orDash formats a number that may be unknown.
@@ -76,8 +77,11 @@ func (c *groupListCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 	err = p.proto(out, func() error {
 		var rows [][]any
 		for _, g := range out.GetGroups() {
-			rows = append(rows, []any{cell(g.GetName()), g.GetState(), g.GetMemberCount(), orDash(g.Lag),
-				diagnosisCell(g.GetDiagnosis())})
+			finding := diagnosisCell(g.GetDiagnosis())
+			if refs := g.GetSubscriptions(); len(refs) > 0 {
+				finding = "share group; see subscription " + strings.Join(refs, ", ")
+			}
+			rows = append(rows, []any{cell(g.GetName()), g.GetState(), g.GetMemberCount(), orDash(g.Lag), finding})
 		}
 		return p.table("GROUP STATE MEMBERS LAG DIAGNOSIS", rows)
 	})
@@ -113,15 +117,27 @@ func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 		}
 		g := out.GetGroup()
 		printDiagnosis(p, g.GetDiagnosis())
-		err := errors.Join(p.value(nil, "group %s: %s, generation %d, assignor %s, lag %s\n",
-			cell(g.GetName()), g.GetState(), g.GetGeneration(), cell(g.GetProtocol()), orDash(g.Lag)),
-			p.table("PARTITION OFFSET END LAG MEMBER", partitions))
+		err := printGroup(p, g, partitions)
 		if err != nil || len(members) == 0 {
 			return err
 		}
 		return errors.Join(p.value(nil, ""), p.table("MEMBER INSTANCE CLIENT HOST DIAGNOSIS", members))
 	})
 	return cmp.Or(err, checkGroupComplete(out))
+}
+
+func printGroup(p *printer, g *tapedeckv1.ConsumerGroup, partitions [][]any) error {
+	if len(g.GetSubscriptions()) == 0 {
+		return errors.Join(p.value(nil, "group %s: %s, generation %d, assignor %s, lag %s\n",
+			cell(g.GetName()), g.GetState(), g.GetGeneration(), cell(g.GetProtocol()), orDash(g.Lag)),
+			p.table("PARTITION OFFSET END LAG MEMBER", partitions))
+	}
+	var rows [][]any
+	for _, ref := range g.GetSubscriptions() {
+		rows = append(rows, []any{ref})
+	}
+	return errors.Join(p.value(nil, "share group %s: %s, epoch %d\n", cell(g.GetName()), g.GetState(), g.GetGeneration()),
+		p.table("SUBSCRIPTION", rows))
 }
 
 type groupDeleteCmd struct {

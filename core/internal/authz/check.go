@@ -20,7 +20,9 @@ func Check(catalog model.Catalog, caller auth.Caller, c call.Client, now model.W
 	if err := policy.CheckSuspension(caller); err != nil {
 		return err
 	}
-	err := checker{catalog, caller.Principal, policy.RulesOf(caller)}.call(c)
+	k := checker{catalog: catalog, caller: caller, principal: caller.Principal, rules: policy.RulesOf(caller),
+		isKafka: caller.Kafka != auth.KafkaNeeds{}}
+	err := k.call(c)
 	if err != nil && caller.GroupsOmitted {
 		err.Message += "; its token has no groups, because the issuer omits them if there are too many"
 	}
@@ -29,8 +31,10 @@ func Check(catalog model.Catalog, caller auth.Caller, c call.Client, now model.W
 
 type checker struct {
 	catalog   model.Catalog
+	caller    auth.Caller
 	principal string
 	rules     auth.Rules
+	isKafka   bool // the call comes from the Kafka listener
 }
 
 // call checks a call as its row in the table of calls says.
@@ -42,11 +46,14 @@ func (k checker) call(c call.Client) *model.Error {
 		}
 		return k.needCluster(a.Permission)
 	case call.OnResource:
+		if k.allowsThroughGroup(c, a.Resource) {
+			return nil
+		}
 		return k.need(a.Permission, a.Resource)
 	case call.SeesTopic:
 		return k.describe(k.rules.ShowTopic(a.Resource), a.Resource)
 	case call.SeesSubscription:
-		return k.describe(k.rules.ShowSubscription(a.Resource), a.Resource)
+		return k.describe(k.rules.ShowSubscription(a.Resource) || k.allowsThroughGroup(c, a.Resource), a.Resource)
 	case call.FilteredResult:
 		return nil // see FilterResult
 	case call.CustomCheck:
@@ -80,6 +87,14 @@ func (k checker) custom(c any) *model.Error {
 		return k.locate(c)
 	case call.GroupCall:
 		return k.group(c)
+	case *call.BindShareGroup:
+		return k.bindShareGroup(c)
+	case *call.GetGroupConfig:
+		return k.getGroupConfig(c)
+	case *call.ConfigureGroup:
+		return k.configureGroup(c)
+	case *call.UnbindShareGroup:
+		return k.unbindShareGroup(c)
 	case *call.CheckAccess:
 		return k.checkAccess(c)
 	case *call.Admin:
@@ -98,6 +113,8 @@ func (k checker) checkAccess(c *call.CheckAccess) *model.Error {
 		return nil
 	case c.Permission.IsKafka():
 		return k.needOperation(c.Permission)
+	case c.Group != "":
+		return k.needGroup(c.Permission, c.Group)
 	case c.Resource == "":
 		return k.needCluster(c.Permission)
 	}

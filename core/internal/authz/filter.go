@@ -29,6 +29,11 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 	case *call.GroupList:
 		rules := policy.RulesOf(caller)
 		r.Groups = slices.DeleteFunc(r.Groups, func(g call.GroupSummary) bool { return !rules.ShowGroup(g.Name) })
+	case *call.GroupConfigResult:
+		rules := policy.RulesOf(caller)
+		r.Names = slices.DeleteFunc(r.Names, func(name string) bool { return !rules.ShowGroup(name) })
+	case *call.ShareBinding:
+		hidePushURL(policy, caller, &r.Subscription)
 	case *call.GroupDescription:
 		filterGroup(policy.RulesOf(caller), r)
 	case *call.LookupResult:

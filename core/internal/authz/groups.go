@@ -48,6 +48,9 @@ func (k checker) group(c call.GroupCall) (err *model.Error) {
 func filterGroup(rules auth.Rules, d *call.GroupDescription) {
 	d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return !rules.ShowTopic(o.Topic) })
 	d.Partitions = slices.DeleteFunc(d.Partitions, func(p call.GroupPartition) bool { return !rules.ShowTopic(p.Topic) })
+	d.Subscriptions = slices.DeleteFunc(d.Subscriptions, func(s call.ShareSubscription) bool {
+		return !rules.ShowTopic(s.Topic)
+	})
 	isHidden := func(t call.TopicPartitions) bool { return !rules.ShowTopic(t.Name) }
 	for i := range d.Consumers {
 		c := &d.Consumers[i]

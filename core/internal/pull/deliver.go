@@ -25,7 +25,7 @@ func (r *round) deliver() {
 	}
 	req := &call.Deliver{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
 		PullSequence: r.req.PullSequence, Skips: r.skips, Filtered: r.filtered, MaxInFlight: r.req.MaxInFlight,
-		Detached: r.req.Detached, Ends: r.logEnds}
+		Detached: r.req.Detached, Ends: r.logEnds, Scope: r.req.Scope}
 	if r.competes() {
 		req.Messages = r.wanted
 	}

@@ -45,7 +45,7 @@ func (r *round) wait() {
 	// Time in the coordinator's queue counts, so that the session is renewed in time, and so that idle workers wait
 	// there and do not all read each new message.
 	wait := max(0, r.ends.Sub(r.h.Now()))
-	if isPartial := r.competes() && len(r.granted.Ranges) < len(r.topic.Partitions); isPartial || hasFailure {
+	if isPartial := r.competes() && len(r.granted.Ranges) < r.partitionCount(); isPartial || hasFailure {
 		wait = min(wait, partialWait)
 	}
 	grantWatch := r.watchGrant(wait)
@@ -101,7 +101,7 @@ func (r *round) watchGrant(wait time.Duration) Pending {
 		delay = 0 // a busy partition among idle ones would otherwise pause after every few hundred messages
 	}
 	req := &call.WatchGrant{Target: r.target(), Member: r.granted.Member, Generation: r.granted.Generation,
-		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - delay}
+		Ranges: r.granted.Ranges, MaxInFlight: r.req.MaxInFlight, Wait: wait - delay, Scope: r.req.Scope}
 	if r.granted.Idle != nil {
 		req.Idle = r.granted.Idle.ID
 	}

@@ -54,6 +54,12 @@ var Subscription = Table[model.SubscriptionSettings]{[]row[model.SubscriptionSet
 	subscriptionSetting[model.Toggle]{name: "exactly_once_delivery", check: checkToggle, reset: model.Off, optional: true,
 		tag: FirstTag + 2, since: compat.V6, code: wire.Uint[model.Toggle],
 		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.ExactlyOnce }},
+	subscriptionSetting[string]{name: "share_group", check: model.ValidateGroupName, verb: "%q", optional: true,
+		tag: FirstTag + 3, since: compat.V6, code: wire.String[string],
+		field: func(s *model.SubscriptionSettings) *string { return &s.ShareGroup }},
+	subscriptionSetting[model.Toggle]{name: "created_by_share_group", check: checkToggle, optional: true,
+		tag: FirstTag + 4, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.Automatic }},
 }}
 
 func checkToggle(name string, t model.Toggle) *model.Error {

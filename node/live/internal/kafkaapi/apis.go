@@ -51,7 +51,14 @@ func apis() map[kmsg.Key]api {
 
 		kmsg.ConsumerGroupHeartbeat: handle(0, 1, (*request).consumerGroupHeartbeat),
 		kmsg.ConsumerGroupDescribe:  handle(0, 1, (*request).consumerGroupDescribe),
-		kmsg.ShareGroupHeartbeat:    handle(1, 1, (*request).shareGroupHeartbeat),
+
+		kmsg.ShareGroupHeartbeat:       handle(1, 1, (*request).shareGroupHeartbeat),
+		kmsg.ShareGroupDescribe:        handle(1, 1, (*request).shareGroupDescribe),
+		kmsg.ShareFetch:                handle(1, 2, (*request).shareFetch),
+		kmsg.ShareAcknowledge:          handle(1, 2, (*request).shareAcknowledge),
+		kmsg.DescribeShareGroupOffsets: handle(0, 1, (*request).describeShareGroupOffsets),
+		kmsg.AlterShareGroupOffsets:    handle(0, 0, (*request).alterShareGroupOffsets),
+		kmsg.DeleteShareGroupOffsets:   handle(0, 0, (*request).deleteShareGroupOffsets),
 
 		kmsg.CreateTopics:            handle(0, 7, (*request).createTopics),
 		kmsg.DeleteTopics:            handle(0, 6, (*request).deleteTopics),
@@ -60,6 +67,7 @@ func apis() map[kmsg.Key]api {
 		kmsg.DescribeConfigs:         handle(0, 4, (*request).describeConfigs),
 		kmsg.AlterConfigs:            handle(0, 2, (*request).alterConfigs),
 		kmsg.IncrementalAlterConfigs: handle(0, 1, (*request).incrementalAlterConfigs),
+		kmsg.ListConfigResources:     handle(0, 1, (*request).listConfigResources),
 	}
 }
 
@@ -77,7 +85,8 @@ func isListing(req kmsg.Request) bool {
 		return (req.Version < 8 && req.Topics == nil) || slices.ContainsFunc(req.Groups, wantsAll)
 	case *kmsg.DescribeGroupsRequest, *kmsg.ListGroupsRequest, *kmsg.DescribeConfigsRequest, *kmsg.DescribeACLsRequest,
 		*kmsg.DescribeLogDirsRequest, *kmsg.DescribeTopicPartitionsRequest, *kmsg.ListPartitionReassignmentsRequest,
-		*kmsg.ConsumerGroupDescribeRequest:
+		*kmsg.ConsumerGroupDescribeRequest, *kmsg.ShareGroupDescribeRequest, *kmsg.DescribeShareGroupOffsetsRequest,
+		*kmsg.ListConfigResourcesRequest:
 		return true
 	}
 	return false

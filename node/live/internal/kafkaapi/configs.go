@@ -12,7 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
-// configResource identifies a topic or broker in a request.
+// configResource identifies a topic, group or broker in a request.
 type configResource struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -44,7 +44,7 @@ func (r *request) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.D
 		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, len(entries))
 		for j, entry := range entries {
 			out.Configs[j] = describedConfig(req, entry)
-			out.Configs[j].ReadOnly = resource.ResourceType != kmsg.ConfigResourceTypeTopic
+			out.Configs[j].ReadOnly = resource.ResourceType == kmsg.ConfigResourceTypeBroker
 			room.use(req, entry)
 		}
 	}
@@ -113,8 +113,10 @@ func (r *request) describeResource(resource configResource) ([]kafka.ConfigEntry
 		return kafka.DescribeConfig(topic), nil
 	case kmsg.ConfigResourceTypeBroker:
 		return r.describeBroker(resource.name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return r.describeGroupConfig(resource.name)
 	default:
-		return nil, kafka.Errorf(kafka.InvalidRequest, "only topics and brokers have a configuration")
+		return nil, kafka.Errorf(kafka.InvalidRequest, "only topics, groups and brokers have a configuration")
 	}
 }
 
@@ -154,7 +156,7 @@ func (a *alteration) add(name string, op kafka.ConfigOp, value *string) {
 	a.changes = append(a.changes, change)
 }
 
-// alterConfigs replaces a topic's whole configuration.
+// alterConfigs replaces a topic's or group's whole configuration.
 func (r *request) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
 	all := make([]alteration, len(req.Resources))
 	for i, resource := range req.Resources {
@@ -164,6 +166,9 @@ func (r *request) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterCo
 		}
 	}
 	r.alterAll(all, func(a *alteration) *kafka.Error {
+		if a.kind == kmsg.ConfigResourceTypeGroupConfig {
+			return r.alterGroup(a.name, a.changes, true, req.ValidateOnly)
+		}
 		return r.alterTopic(a.name, kafka.DeleteOtherKeys(a.changes), req.ValidateOnly)
 	})
 	for _, a := range all {
@@ -182,7 +187,12 @@ func (r *request) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsReque
 			all[i].add(config.Name, kafka.ConfigOp(config.Op), config.Value)
 		}
 	}
-	r.alterAll(all, func(a *alteration) *kafka.Error { return r.alterTopic(a.name, a.changes, req.ValidateOnly) })
+	r.alterAll(all, func(a *alteration) *kafka.Error {
+		if a.kind == kmsg.ConfigResourceTypeGroupConfig {
+			return r.alterGroup(a.name, a.changes, false, req.ValidateOnly)
+		}
+		return r.alterTopic(a.name, a.changes, req.ValidateOnly)
+	})
 	for _, a := range all {
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: a.kind, ResourceName: a.name}
 		out.ErrorCode, out.ErrorMessage = r.fail(a.err)
@@ -190,7 +200,7 @@ func (r *request) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsReque
 	}
 }
 
-// alterAll calls alter for each well-formed alteration of a topic, and sets the err of all.
+// alterAll calls alter for each well-formed alteration of a topic or group, and sets the err of all.
 func (r *request) alterAll(all []alteration, alter func(*alteration) *kafka.Error) {
 	mentions := map[configResource]int{}
 	for _, a := range all {
@@ -221,9 +231,10 @@ func (a *alteration) check() *kafka.Error {
 	}
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
-	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics,
-		kmsg.ConfigResourceTypeGroupConfig:
-		return kafka.Errorf(kafka.InvalidConfig, "only topics can be configured; nodes take flags of tapedeck serve")
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return nil
+	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics:
+		return kafka.Errorf(kafka.InvalidConfig, "only topics and groups can be configured; nodes take flags")
 	default:
 		return kafka.Errorf(kafka.InvalidRequest, "resource type %d is unknown", a.kind)
 	}

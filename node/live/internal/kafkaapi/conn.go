@@ -50,6 +50,8 @@ type conn struct {
 
 	refused       sync.Once
 	resetsOnClose atomic.Bool
+
+	hasShareSessions atomic.Bool // it has opened one
 }
 
 func newConn(s *Server, socket net.Conn) *conn {
@@ -85,6 +87,7 @@ func (c *conn) serve() {
 	}
 	c.stopReading()
 	<-c.last
+	c.endShareSessions()
 }
 
 func (c *conn) close() {

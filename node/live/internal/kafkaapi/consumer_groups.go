@@ -13,10 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
-// In the consumer protocol the broker sets the timing. The first two values are Kafka's defaults.
 const (
-	consumerSession   = 45 * time.Second
-	heartbeatInterval = 5 * time.Second
 	// earlyHeartbeat is the interval of a member whose partitions are about to change.
 	earlyHeartbeat = 500 * time.Millisecond
 
@@ -35,9 +32,9 @@ func (r *request) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest
 		resp.ErrorCode, resp.ErrorMessage = r.fail(refusal)
 		return
 	}
-	assigned, err := submit[*call.ConsumerAssignment](r.ctx, r, c, 0)
+	assigned, interval, err := r.sendHeartbeat(c)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = r.fail(heartbeatError(err))
+		resp.ErrorCode, resp.ErrorMessage = r.fail(heartbeatError(err, errConsumerProtocol))
 		return
 	}
 	resp.MemberID, resp.MemberEpoch = &c.Member, assigned.Epoch
@@ -45,21 +42,34 @@ func (r *request) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest
 	case c.Leaves():
 		return
 	case assigned.ExpectsChange:
-		resp.HeartbeatIntervalMillis = int32(earlyHeartbeat.Milliseconds())
+		resp.HeartbeatIntervalMillis = int32(min(earlyHeartbeat, interval).Milliseconds())
 	default:
-		resp.HeartbeatIntervalMillis = int32(heartbeatInterval.Milliseconds())
+		resp.HeartbeatIntervalMillis = int32(interval.Milliseconds())
 	}
 	if assigned.HasPartitions {
 		resp.Assignment = r.encodeAssignment(assigned.Partitions)
 	}
 }
 
-func heartbeatError(err *model.Error) *kafka.Error {
+// sendHeartbeat gives the member the session timeout of its group's configuration, and returns the heartbeat interval.
+func (r *request) sendHeartbeat(c *call.ConsumerHeartbeat) (*call.ConsumerAssignment, time.Duration, *model.Error) {
+	current, err := r.groupConfig(c.Group, false)
+	if err != nil {
+		return nil, 0, err
+	}
+	var interval time.Duration
+	interval, c.SessionTimeout = kafka.GroupValues(current.Config.Values).Timing(c.Share)
+	assigned, err := submit[*call.ConsumerAssignment](r.ctx, r, c, 0)
+	return assigned, interval, err
+}
+
+// heartbeatError returns unsupported before cluster version 6.
+func heartbeatError(err *model.Error, unsupported *kafka.Error) *kafka.Error {
 	// The gateway has made sure of the cluster's version. This node's may lag, and the refusal is fatal to most clients.
 	needsUpgrade := err.Code == model.FailedPrecondition && err.Reason == ""
 	switch {
 	case needsUpgrade:
-		return errConsumerProtocol
+		return unsupported
 	case err.Code == model.InvalidArgument && err.Field == "group": // unlike in the classic protocol
 		return &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 	}
@@ -77,8 +87,8 @@ func (r *request) toHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (*call.Co
 	c := &call.ConsumerHeartbeat{
 		GroupMemberRef: memberRef(req.Group, req.MemberID, req.InstanceID, req.MemberEpoch),
 		ClientID:       r.clientID, Host: r.clientHost(), Rack: orEmpty(req.RackID), Assignor: orEmpty(req.ServerAssignor),
-		SessionTimeout: consumerSession, RebalanceTimeout: millis(max(0, req.RebalanceTimeoutMillis)),
-		HasTopics: req.SubscribedTopicNames != nil, Topics: req.SubscribedTopicNames,
+		RebalanceTimeout: millis(max(0, req.RebalanceTimeoutMillis)),
+		HasTopics:        req.SubscribedTopicNames != nil, Topics: req.SubscribedTopicNames,
 		HasPattern: req.SubscribedTopicRegex != nil, Pattern: orEmpty(req.SubscribedTopicRegex),
 		HasOwned: req.Topics != nil,
 	}

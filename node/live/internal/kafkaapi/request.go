@@ -35,7 +35,7 @@ type request struct {
 
 	memory *admission.Hold // of the request itself
 
-	hasReserved bool // awaitTurn has waited for the response's memory
+	hasReserved bool // the response's memory was reserved before it was built
 
 	response   kmsg.Response // nil: none is sent
 	fetched    [][][]byte    // the records of a Fetch response, by partition; see spliceRecords

@@ -21,6 +21,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
+	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
 )
 
 // Config has the fields of live.KafkaConfig, which documents them.
@@ -43,6 +44,8 @@ type Server struct {
 	knownVersion atomic.Uint32 // the last result of clusterVersion
 
 	fetchSessions *fetchsession.Cache
+	shareSessions sharesession.Table
+	started       time.Time
 	workers       *workers
 	// unreservedReads limits the slow reads that may be loading a batch from a local disk.
 	unreservedReads chan struct{}
@@ -63,6 +66,7 @@ type Server struct {
 func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credentials, files disk.FS) *Server {
 	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
+	s.started = time.Now()
 	s.fetchSessions = fetchsession.NewCache(fetchsession.Usage{Sessions: maxFetchSessions,
 		Bytes: int(node.Control.Budgets.FetchSessionBytes)})
 	s.unreservedReads = make(chan struct{}, max(1, node.Control.Budgets.ResponseBytes/2/usualBatchBytes))
@@ -109,6 +113,8 @@ func (s *Server) registerMetrics() {
 	factory.NewCounterFunc(prometheus.CounterOpts{Name: "tapedeck_kafka_fetch_sessions_declined_total",
 		Help: "Fetch requests that got no new session for lack of room."},
 		func() float64 { return float64(s.fetchSessions.Stats().Declined) })
+	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tapedeck_kafka_share_sessions", Help: "Sessions of share consumers."},
+		func() float64 { return float64(s.shareSessions.Len()) })
 }
 
 func (s *Server) accept() {

@@ -37,7 +37,10 @@ var maxAtVersion3 = map[kmsg.Key]int16{
 // an older node cannot send.
 var advertisedFrom = map[kmsg.Key]compat.Version{
 	kmsg.ConsumerGroupHeartbeat: compat.V5, kmsg.ShareGroupHeartbeat: compat.V5, kmsg.ConsumerGroupDescribe: compat.V6,
-	kmsg.CreateACLs: compat.V6, kmsg.DeleteACLs: compat.V6,
+	kmsg.CreateACLs: compat.V6, kmsg.DeleteACLs: compat.V6, kmsg.ListConfigResources: compat.V6,
+	kmsg.ShareGroupDescribe: compat.V6, kmsg.ShareFetch: compat.V6, kmsg.ShareAcknowledge: compat.V6,
+	kmsg.DescribeShareGroupOffsets: compat.V6, kmsg.AlterShareGroupOffsets: compat.V6,
+	kmsg.DeleteShareGroupOffsets: compat.V6,
 }
 
 var errVersionsOutdated = errors.New("the cluster was upgraded since the client asked for the API versions")

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
@@ -29,6 +30,11 @@ func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult) {
 	open(monitor.One(health.Breaker.State == call.BreakerOpen), ref)
 	letters := to.Counter("tapedeck_subscription_dead_letters_total", "Dead letters of a subscription.", "subscription")
 	letters(float64(health.DeadLetters), ref)
+	if r.Subscription.Settings.Automatic == model.On {
+		discarded := to.Counter("tapedeck_subscription_discarded_total",
+			"Messages that a share group's subscription has dropped for lack of a dead-letter topic.", "subscription")
+		discarded(float64(health.Discards.Count), ref)
+	}
 }
 
 // reportDeadLetters counts the dead letters that the node's coordinator replicas have completed as leaders.

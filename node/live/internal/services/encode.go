@@ -345,6 +345,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		Labels: s.Labels.Map(), Alias: s.Alias, MinRetentionTime: span(s.Retention), DeletedTopic: s.DetachedTopic,
 		Push: fromPush(v.Push), CircuitBreaker: v.CircuitBreaker == model.On, StuckAfter: span(v.StuckAfter),
 		ExactlyOnceDelivery: v.ExactlyOnce == model.On,
+		ShareGroup:          v.ShareGroup, CreatedByShareGroup: v.Automatic == model.On, DiscardsMessages: v.Discards(),
 	}
 	switch s.Start.Kind {
 	case model.StartLatest:
@@ -374,7 +375,9 @@ func (d *Dispatcher) fromGetSubscription(
 		Labels: s.Labels, Alias: s.Alias, MinRetentionTime: s.MinRetentionTime, DeletedTopic: s.DeletedTopic,
 		Push: s.Push, CircuitBreaker: s.CircuitBreaker, StuckAfter: s.StuckAfter, ExactlyOnceDelivery: s.ExactlyOnceDelivery,
 		Diagnosis: fromDiagnosis(diagnosis.Of(r)), Pause: fromPause(&r.Description.Health),
-		Breaker: fromBreaker(r.Description.Health.Breaker),
+		Breaker:    fromBreaker(r.Description.Health.Breaker),
+		ShareGroup: s.ShareGroup, CreatedByShareGroup: s.CreatedByShareGroup, DiscardsMessages: s.DiscardsMessages,
+		Discarded: r.Description.Health.Discards.Count,
 	}
 	switch at := s.Start.(type) {
 	case *tapedeckv1.Subscription_Latest:

@@ -150,6 +150,9 @@ func encodeGroup(d *call.GroupDescription) *tapedeckv1.GetGroupResponse {
 		out.Partitions = append(out.Partitions, row)
 		group.Topics = append(group.Topics, p.Topic)
 	}
+	for _, s := range d.Subscriptions {
+		group.Topics, group.Subscriptions = append(group.Topics, s.Topic), append(group.Subscriptions, s.Ref)
+	}
 	group.Topics = slices.Compact(group.Topics)
 	if slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil }) {
 		group.Lag = nil

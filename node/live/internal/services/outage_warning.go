@@ -14,6 +14,10 @@ import (
 // outageWarnings says how short an outage of the consumer a subscription's attempts survive, unless
 // its circuit breaker protects them.
 func outageWarnings(s *model.SubscriptionSettings) []string {
+	if s.Discards() {
+		return []string{fmt.Sprintf("a message is dropped after %d failed attempts or a reject; "+
+			"set a dead-letter topic (--dead-letter-topic) to keep it", s.MaxAttempts)}
+	}
 	if s.MaxAttempts == 0 || s.CircuitBreaker == model.On {
 		return nil
 	}

@@ -32,6 +32,7 @@ const causes: Partial<Record<DiagnosisCause, [label: string, Tone]>> = {
   [DiagnosisCause.LIMIT]: ["At a limit", "warn"],
   [DiagnosisCause.DELAYED]: ["Delayed", "info"],
   [DiagnosisCause.BLOCKED]: ["Blocked", "warn"],
+  [DiagnosisCause.DISCARDING]: ["Discarding", "warn"],
 };
 
 export function findingOf({ cause, alarm, summary, advice }: Diagnosis): Finding {

@@ -28,6 +28,7 @@ function totalLag(partitions: GroupPartition[]): string {
 export function GroupPage({ name }: { name: string }) {
   const query = useGroup(name);
   const group = current(query)?.group;
+  const isShareGroup = group?.protocolType === "share";
   return (
     <Page
       title={name}
@@ -36,11 +37,11 @@ export function GroupPage({ name }: { name: string }) {
       actions={
         group && (
           <>
-            <ResetOffsetsAction state={current(query)!} />
+            {!isShareGroup && <ResetOffsetsAction state={current(query)!} />}
             <DeleteAction kind="group" name={name} onDelete={() => client.groups.deleteGroup({ group: name })}>
               <p>
-                This deletes the group with its committed offsets. Stop its consumers first. The topics keep their
-                messages.
+                This deletes the group with {isShareGroup ? "the subscriptions that it created" : "its committed offsets"}
+                . Stop its consumers first. The topics keep their messages.
               </p>
             </DeleteAction>
           </>
@@ -52,7 +53,7 @@ export function GroupPage({ name }: { name: string }) {
           <>
             <Summary state={state} />
             <Members state={state} />
-            <Partitions state={state} />
+            {!isShareGroup && <Partitions state={state} />}
           </>
         )}
       </Loaded>
@@ -60,8 +61,22 @@ export function GroupPage({ name }: { name: string }) {
   );
 }
 
+function ShareSummary({ refs }: { refs: string[] }) {
+  return (
+    <Notice tone="info" title="Share group">
+      Its lag and diagnosis are those of its subscriptions:{" "}
+      {refs.map((ref) => (
+        <Link key={ref} href={`/subscriptions/${ref}`}>
+          <Name>{ref}</Name>{" "}
+        </Link>
+      ))}
+    </Notice>
+  );
+}
+
 function Summary({ state: { group, members, partitions } }: Props) {
   const unavailable = partitions.filter(({ error }) => error);
+  if (group?.subscriptions.length) return <ShareSummary refs={group.subscriptions} />;
   const topics = new Set(partitions.map(({ topic }) => topic));
   const diagnosis = group?.diagnosis;
   const isUnattended = members.length === 0 && !!group?.lag;

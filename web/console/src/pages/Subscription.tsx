@@ -282,6 +282,11 @@ function Settings({ state }: Props) {
           ) : (
             "None"
           ),
+          ...(state.shareGroup && { "Share group": <Name>{state.shareGroup}</Name> }),
+          ...(state.createdByShareGroup && {
+            "Discards messages": state.discardsMessages ? "After the last attempt or a reject" : "No",
+            Discarded: count(state.discarded),
+          }),
           "Circuit breaker": state.circuitBreaker ? "On" : "Off",
           "Stuck after": duration(state.stuckAfter ?? defaultStuckAfter),
           "In-flight limit": state.maxInFlight ? count(state.maxInFlight) : "Unlimited",

@@ -1,0 +1,154 @@
+package authz
+
+import (
+	"cmp"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// A subscription that a share group has created is that group's state, like a consumer group's offsets. On the Kafka
+// listener, the permissions on the group and the topic therefore suffice for it. Any other subscription needs its own
+// permissions, whatever group has its name.
+
+// allowsThroughGroup reports whether a call on a subscription is allowed because a share group has created that.
+func (k checker) allowsThroughGroup(c call.Client, ref string) bool {
+	if !k.isKafka || k.catalog == nil {
+		return false
+	}
+	s, exists := k.catalog.Subscription(ref)
+	if !exists || s.Settings.Automatic != model.On {
+		return false
+	}
+	group := s.Settings.ShareGroup
+	switch c.(type) {
+	case *call.GetSubscription:
+		return k.rules.ShowGroup(group) && k.rules.ShowTopic(s.TopicName)
+	case *call.BindShareGroup, *call.Pull, *call.Ack, *call.Nack, *call.ExtendLease, *call.Seek:
+		return k.rules.AllowGroup(auth.Consume, group) && k.rules.Allow(auth.Consume, s.TopicName)
+	}
+	return false
+}
+
+func (k checker) needGroup(p auth.Permission, group string) *model.Error {
+	if k.rules.AllowGroup(p, group) {
+		return nil
+	}
+	err := k.lacks(p, auth.GroupPrefix+group)
+	err.Field = "group"
+	return err
+}
+
+// bindShareGroup lets only a caller that may read the whole topic create the subscription. A rule for the
+// subscription alone may count on its filter.
+func (k checker) bindShareGroup(c *call.BindShareGroup) *model.Error {
+	if err := k.needGroup(auth.Consume, c.Group); err != nil {
+		return err
+	}
+	ref := c.Subscription()
+	if k.catalog == nil {
+		return k.need(auth.Consume, c.Topic)
+	}
+	if k.allowsThroughGroup(c, ref) {
+		return nil
+	}
+	if _, exists := k.catalog.Subscription(ref); exists {
+		return k.need(auth.Consume, ref)
+	}
+	if err := k.need(auth.Consume, c.Topic); err != nil {
+		return err
+	}
+	// Somebody must be able to copy the messages to the dead-letter topic: the caller, or whoever has chosen it.
+	config := model.ShareCatalogOf(k.catalog).GroupConfig(c.Group)
+	grantorRules := auth.PolicyOf(k.catalog).RulesOf(auth.Caller{Principal: config.Grantor,
+		Kafka: auth.KafkaNeeds{Topic: auth.KafkaRead}})
+	if config.Grantor == "" || grantorRules.Allow(auth.Consume, c.Topic) || k.mayPublish(config.Share.DeadLetterTopic) {
+		return nil
+	}
+	return model.Errorf(model.PermissionDenied, "the dead-letter topic of group %q was set by principal %q, "+
+		"which lacks the consume permission on %q", c.Group, config.Grantor, c.Topic)
+}
+
+// mayPublish also counts the Kafka ACLs that the request itself does not need.
+func (k checker) mayPublish(topic string) bool {
+	return k.rulesFor(auth.KafkaWrite).Allow(auth.Publish, topic)
+}
+
+func (k checker) rulesFor(operation auth.Permission) auth.Rules {
+	caller := k.caller
+	if k.isKafka {
+		caller.Kafka = auth.KafkaNeeds{Topic: operation}
+	}
+	return auth.PolicyOf(k.catalog).RulesOf(caller)
+}
+
+func (k checker) configureGroup(r *call.ConfigureGroup) *model.Error {
+	if err := k.needGroup(auth.Manage, r.Config.Name); err != nil || !r.ChangesSubscriptions() {
+		return err
+	}
+	chosen := ""
+	if r.SetsDeadLetterTopic {
+		chosen = r.Config.Share.DeadLetterTopic
+	}
+	if chosen != "" && !k.mayPublish(chosen) {
+		return k.lacks(auth.Publish, chosen)
+	}
+	for _, s := range model.ShareCatalogOf(k.catalog).ShareSubscriptions(r.Config.Name) {
+		if err := k.configureSubscription(r, s, chosen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k checker) configureSubscription(r *call.ConfigureGroup, s *model.Subscription, chosen string) *model.Error {
+	if s.Settings.Automatic != model.On {
+		named := model.SubscriptionSettings{DeadLetterTopic: chosen}
+		if r.SetsMaxAttempts {
+			named.MaxAttempts = cmp.Or(r.Config.Share.MaxAttempts, model.DefaultShareAttempts)
+		}
+		return k.updateSubscription(&call.UpdateSubscription{Subscription: s.Ref(), Settings: named})
+	}
+	if chosen == "" || k.rulesFor(auth.KafkaRead).Allow(auth.Consume, s.TopicName) {
+		return nil
+	}
+	err := k.lacks(auth.Consume, s.TopicName)
+	err.Message += ", which dead-lettering requires"
+	return err
+}
+
+func (k checker) unbindShareGroup(r *call.UnbindShareGroup) *model.Error {
+	err := k.needGroup(auth.Manage, r.Group)
+	if err != nil || r.Topic == "" || k.rules.Allow(auth.Manage, r.Topic) {
+		return err
+	}
+	return k.need(auth.Consume, r.Topic)
+}
+
+func (k checker) getGroupConfig(c *call.GetGroupConfig) *model.Error {
+	if c.Group == "" || k.rules.ShowGroup(c.Group) {
+		return nil // see FilterResult
+	}
+	err := k.describe(false, auth.GroupPrefix+c.Group)
+	err.Field = "group"
+	return err
+}
+
+// OwnGroupConfig returns the call with the grantor of the dead-letter topic that it sets, if any. It does not modify c.
+func OwnGroupConfig(policy auth.Policy, caller auth.Caller, c call.Client) call.Client {
+	admin, isAdmin := c.(*call.Admin)
+	if !isAdmin {
+		return c
+	}
+	r, configures := admin.Request.(*call.ConfigureGroup)
+	if !configures {
+		return c
+	}
+	r = new(*r)
+	r.Config.Grantor = ""
+	if r.Config.Share.DeadLetterTopic != "" && !policy.RulesOf(caller).Allow(auth.Admin, "") {
+		r.Config.Grantor = caller.Principal
+	}
+	return &call.Admin{Request: r}
+}

@@ -1,0 +1,62 @@
+package subscription
+
+import (
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file implements call.Scope. A pull waits only behind reservations that cover its partitions, because the others
+// would not find all of its messages.
+
+// window returns how many messages a partition may track for a pull.
+func (t *terms) window() int {
+	if t.scope == nil || t.scope.Window == 0 {
+		return maxFailed
+	}
+	return min(maxFailed, int(t.scope.Window))
+}
+
+// windowRoom returns the number of further messages that a partition may track for a pull.
+func (t *terms) windowRoom(p *partition) uint64 {
+	return uint64(max(0, t.window()-p.tracked()-len(p.failed)))
+}
+
+// isOf reports whether a reservation belongs to a pull.
+func (r *reservation) isOf(session uint64, scope *call.Scope) bool {
+	return r.session == session && r.scope.Equal(scope)
+}
+
+// reservedAhead returns the number of reservations that a pull must wait behind, and their messages.
+func (d *sharedDelivery) reservedAhead(scope *call.Scope) (pulls int, messages uint64) {
+	for i := range d.reservations {
+		if r := &d.reservations[i]; r.scope.Covers(scope) {
+			pulls++
+			messages += r.messages
+		}
+	}
+	return pulls, messages
+}
+
+// startAtRandom moves the rotations to a partition of a scope. If pulls with different scopes took turns in one
+// rotation, each could always arrive at the same partition.
+func (d *sharedDelivery) startAtRandom(h host.Group, scope *call.Scope) {
+	if scope == nil {
+		return
+	}
+	origin := scope.Partitions[h.Rand()%uint64(len(scope.Partitions))]
+	d.next, d.nextOld, d.nextHeads = origin, origin, origin
+}
+
+// stalledScopes are the scopes whose first queued pull must go on waiting.
+type stalledScopes []*call.Scope
+
+func (s stalledScopes) holdsBack(w *wait, now model.Mono) bool {
+	if !w.queued || now >= w.until {
+		return false
+	}
+	req := w.req.(*call.Grant)
+	return req.Wait > 0 && slices.ContainsFunc(s, req.Scope.Equal)
+}

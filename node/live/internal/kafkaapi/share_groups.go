@@ -1,0 +1,118 @@
+package kafkaapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+)
+
+// The heartbeat is advertised one cluster version earlier, like on a Kafka that has share groups turned off. librdkafka
+// would otherwise wait for ever for a coordinator that has the request.
+var errShareGroups = kafka.Errorf(kafka.UnsupportedVersion, "share groups need cluster version 6; upgrade the cluster")
+
+func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse) {
+	if req.RackID != nil && *req.RackID == "" {
+		resp.ErrorCode, resp.ErrorMessage = r.fail(kafka.Errorf(kafka.InvalidRequest, "the rack must not be empty"))
+		return
+	}
+	c := &call.ConsumerHeartbeat{GroupMemberRef: memberRef(req.GroupID, req.MemberID, nil, req.MemberEpoch), Share: true,
+		ClientID: r.clientID, Host: r.clientHost(), Rack: orEmpty(req.RackID),
+		HasTopics: req.SubscribedTopicNames != nil, Topics: req.SubscribedTopicNames}
+	assigned, interval, err := r.sendHeartbeat(c)
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = r.fail(heartbeatError(err, errShareGroups))
+		return
+	}
+	resp.MemberID, resp.MemberEpoch = &c.Member, assigned.Epoch
+	if c.Leaves() {
+		return
+	}
+	if refusal := r.bindTopics(c); refusal != nil {
+		leave := *c
+		leave.Generation, leave.HasTopics, leave.Topics = call.LeaveEpoch, false, nil
+		_, _ = submit[*call.ConsumerAssignment](r.ctx, r, &leave, 0) // otherwise its session ends
+		resp.MemberID, resp.MemberEpoch = nil, 0
+		resp.ErrorCode, resp.ErrorMessage = r.fail(refusal)
+		return
+	}
+	resp.HeartbeatIntervalMillis = int32(interval.Milliseconds())
+	resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
+	for _, t := range r.encodeAssignment(assigned.Partitions).Topics {
+		resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions,
+			kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: t.TopicID, Partitions: t.Partitions})
+	}
+}
+
+// bindTopics returns why a member can never consume one of the topics that it names. A fetch would find that too, but
+// only the message of a heartbeat's error reaches the user. The fetch deals with any other failure.
+func (r *request) bindTopics(c *call.ConsumerHeartbeat) *kafka.Error {
+	ctx, cancel := context.WithTimeout(r.checkedAs(kmsg.ShareFetch).ctx, shareCallTimeout)
+	defer cancel()
+	topics := distinct(c.Topics)
+	refusals := make([]*kafka.Error, len(topics))
+	parallel(len(topics), func(i int) {
+		_, err := r.bind(ctx, c.Group, topicRef{name: topics[i]})
+		if err != nil && isUnusable(err) {
+			refusals[i] = &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
+		}
+	})
+	return cmp.Or(refusals...)
+}
+
+// isUnusable reports whether a failed binding needs an operator.
+func isUnusable(err *model.Error) bool {
+	return (err.Code == model.FailedPrecondition && err.Reason == "") || err.Field == "dead_letter_topic"
+}
+
+// bind returns the group's subscription on a topic. Only its first use is a change for the audit log.
+func (r *request) bind(ctx context.Context, group string, topic topicRef) (*call.ShareBinding, *model.Error) {
+	c := call.BindShareGroup{GroupRef: call.GroupRef{Group: group}, Topic: topic.name, TopicID: topic.id}
+	binding, err := submit[*call.ShareBinding](ctx, r, new(c), 0)
+	if err == nil || err.Reason != call.ReasonUnbound {
+		return binding, err
+	}
+	c.Create, c.Now = true, access.WallNow()
+	return submit[*call.ShareBinding](ctx, r, &c, 0)
+}
+
+func (r *request) shareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, resp *kmsg.ShareGroupDescribeResponse) {
+	names := distinct(req.GroupIDs)
+	resp.Groups = make([]kmsg.ShareGroupDescribeResponseGroup, len(names))
+	authorized := r.authorizer()
+	parallel(len(names), func(i int) {
+		out := &resp.Groups[i]
+		out.Default()
+		out.GroupID = names[i]
+		g, err := r.getGroup(&call.GetGroup{GroupRef: call.GroupRef{Group: names[i]}, Members: true}, call.GroupShare)
+		if err != nil {
+			out.ErrorCode, out.ErrorMessage = r.fail(groupError(err))
+			return
+		}
+		out.GroupState, out.Assignor = g.State.String(), g.Protocol
+		out.GroupEpoch, out.AssignmentEpoch = g.Generation, g.AssignmentEpoch
+		for at, m := range g.Members {
+			out.Members = append(out.Members, r.describeShareMember(m, g.Consumers[at]))
+		}
+		if req.IncludeAuthorizedOperations {
+			out.AuthorizedOperations = authorized(kmsg.ACLResourceTypeGroup, names[i])
+		}
+	})
+}
+
+func (r *request) describeShareMember(m call.GroupMember, c call.ConsumerDetails,
+) kmsg.ShareGroupDescribeResponseGroupMember {
+	out := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: m.ID, RackID: nullable(c.Rack), MemberEpoch: c.Epoch,
+		ClientID: m.ClientID, ClientHost: "/" + m.Host, SubscribedTopicNames: c.Topics}
+	for _, t := range r.describeAssignment(c.Assigned).TopicPartitions {
+		out.Assignment.TopicPartitions = append(out.Assignment.TopicPartitions,
+			kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{
+				TopicID: t.TopicID, Topic: t.Topic, Partitions: t.Partitions})
+	}
+	return out
+}

@@ -1,0 +1,78 @@
+package kafkaapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
+	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
+)
+
+const (
+	// shareCallTimeout bounds the calls of a request, apart from its wait for records. franz-go closes the connection
+	// five seconds after that wait, which would release all its records.
+	shareCallTimeout = 4 * time.Second
+	maxMemberIDBytes = 1024
+)
+
+// shareSession returns the session of a ShareFetch or ShareAcknowledge request. Only the former may open one.
+func (r *request) shareSession(group, member *string, epoch int32) (*sharesession.Session, *kafka.Error) {
+	key := sharesession.Key{Group: orEmpty(group), Member: orEmpty(member)}
+	switch {
+	case !r.server.atLeast(r.ctx, compat.V6):
+		// Another node has advertised the request, so this one only lags. The client starts over.
+		return nil, kafka.Errorf(kafka.ShareSessionNotFound, "%s", errShareGroups.Message)
+	case model.ValidateGroupName("group", key.Group) != nil, key.Member == "", len(key.Member) > maxMemberIDBytes:
+		return nil, kafka.Errorf(kafka.InvalidRequest, "the request needs a valid group ID and member ID")
+	}
+	if login := access.SessionOf(r.ctx); login != nil {
+		key.Principal = login.Principal
+		check := &call.CheckAccess{Permission: auth.Consume, Group: key.Group, Action: r.header.key.Name()}
+		// After any other failure, the calls for the partitions fail too, with codes that clients retry.
+		if _, err := submit[*auth.Policy](r.ctx, r, check, 0); err != nil && err.Code == model.PermissionDenied {
+			return nil, groupError(err)
+		}
+	}
+	if epoch != sharesession.OpeningEpoch || r.header.key != kmsg.ShareFetch {
+		return r.server.shareSessions.Continue(key, epoch)
+	}
+	r.conn.hasShareSessions.Store(true)
+	return r.server.shareSessions.Open(key, r.conn, r.server.node.Control.Streams.Hold(engine.ClientOf(r.ctx)))
+}
+
+// monotonic returns the time by which sessions measure their locks.
+func (s *Server) monotonic() model.Mono { return model.Mono(time.Since(s.started)) }
+
+// closeShareSession releases a session's records. After a failure, their locks expire instead.
+func (r *request) closeShareSession(s *sharesession.Session, byNode bool) {
+	nacks := s.Close(r.server.monotonic(), byNode)
+	parallel(len(nacks), func(i int) { r.cleanUp(nacks[i]) })
+}
+
+// cleanUp makes a call even if the client has left.
+func (r *request) cleanUp(c call.Client) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), shareCallTimeout)
+	defer cancel()
+	_, _ = r.server.node.Call(ctx, c, 0)
+}
+
+// endShareSessions follows the last request of a connection.
+func (c *conn) endShareSessions() {
+	if !c.hasShareSessions.Load() {
+		return
+	}
+	defer c.server.node.Control.Enter()() // a node that stops waits for the releases
+	r := &request{server: c.server, conn: c, ctx: access.WithKafkaNeeds(c.session, aclNeeds[kmsg.ShareAcknowledge])}
+	isDraining := c.server.accepting.Err() != nil
+	for _, s := range c.server.shareSessions.Disconnect(c) {
+		r.closeShareSession(s, isDraining)
+	}
+}

@@ -1,0 +1,159 @@
+package sharesession
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/sharegroup"
+)
+
+// Approximate sizes in memory.
+const (
+	sessionBytes   = 1024
+	topicBytes     = 1024
+	partitionBytes = 8
+	runBytes       = 128
+)
+
+// TopicID is a topic's ID in the Kafka protocol.
+type TopicID = [16]byte
+
+// Session is one member's session. It is safe for concurrent use, because a client can acknowledge on one connection
+// while it fetches on another.
+type Session struct {
+	key Key
+	// The table's mutex guards these.
+	connection any
+	epoch      int32
+
+	mu       sync.Mutex
+	memory   Memory
+	topics   map[TopicID]*Topic
+	turn     int // counts fetches, so that each topic comes first in turn
+	isClosed bool
+}
+
+// Topic is a session's state for one topic.
+type Topic struct {
+	ID TopicID
+	// Partitions ascend. The list is replaced, never changed in place.
+	Partitions []model.Partition
+
+	consumer *sharegroup.Consumer
+}
+
+// Change is what a request adds to the partitions of a topic, or removes from them.
+type Change struct {
+	Topic       TopicID
+	Add, Remove []model.Partition
+}
+
+func (s *Session) bytes() int {
+	n := sessionBytes + len(s.key.Group) + len(s.key.Member)
+	for _, t := range s.topics {
+		n += topicBytes + partitionBytes*len(t.Partitions) + runBytes*t.consumer.Runs()
+	}
+	return n
+}
+
+func (s *Session) forgetPartitions() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		t.Partitions = nil
+	}
+}
+
+// Update applies changes of distinct topics. It returns copies of the topics that have partitions, in the order in
+// which to fetch them. After an error the session has no partitions.
+func (s *Session) Update(changes []Change) ([]Topic, *kafka.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isClosed {
+		return nil, errNotFound
+	}
+	for _, c := range changes {
+		s.change(c)
+	}
+	// The charge may exceed the budget because of records, which must not keep the member from acknowledging them.
+	if growth := s.bytes() - s.memory.Bytes(); growth > 0 && !s.memory.Take(growth) {
+		for _, t := range s.topics {
+			t.Partitions = nil
+		}
+		s.settle()
+		return nil, ErrNoRoom
+	}
+	s.settle()
+	var fetched []Topic
+	for _, t := range s.topics {
+		if len(t.Partitions) > 0 {
+			fetched = append(fetched, *t)
+		}
+	}
+	slices.SortFunc(fetched, func(a, b Topic) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	s.turn++
+	first := s.turn % max(1, len(fetched))
+	return slices.Concat(fetched[first:], fetched[:first]), nil
+}
+
+func (s *Session) change(c Change) {
+	t := s.topics[c.Topic]
+	if t == nil {
+		t = &Topic{ID: c.Topic, consumer: sharegroup.NewConsumer(s.key.Member)}
+		s.topics[c.Topic] = t
+	}
+	partitions := slices.Concat(t.Partitions, c.Add)
+	slices.Sort(partitions)
+	removed := slices.Sorted(slices.Values(c.Remove))
+	t.Partitions = slices.DeleteFunc(slices.Compact(partitions), func(p model.Partition) bool {
+		_, isRemoved := slices.BinarySearch(removed, p)
+		return isRemoved
+	})
+}
+
+// settle forgets the topics that are no longer needed, and sets the charge to what remains.
+func (s *Session) settle() {
+	maps.DeleteFunc(s.topics, func(_ TopicID, t *Topic) bool { return len(t.Partitions) == 0 && t.consumer.Runs() == 0 })
+	size := s.bytes()
+	s.memory.Trim(size)
+	s.memory.Force(size - s.memory.Bytes())
+}
+
+// HasRoom reports whether the budget lets the session acquire further records.
+func (s *Session) HasRoom() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.isClosed && s.memory.Fits(runBytes)
+}
+
+// Use calls f with a topic's consumer, and reports whether it has. There is none once the session is closed, or if it
+// has neither a partition nor a record of the topic.
+func (s *Session) Use(topic TopicID, f func(*sharegroup.Consumer)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.topics[topic]
+	if t == nil {
+		return false
+	}
+	before := t.consumer.Runs()
+	f(t.consumer)
+	s.memory.Force(runBytes * max(0, t.consumer.Runs()-before))
+	return true
+}
+
+// Close returns the calls that release the session's records. See sharegroup.Consumer.Close.
+func (s *Session) Close(now model.Mono, byNode bool) (nacks []*call.Nack) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		nacks = append(nacks, t.consumer.Close(now, byNode)...)
+	}
+	s.topics, s.isClosed = nil, true
+	s.memory.Trim(0)
+	return nacks
+}

@@ -33,9 +33,10 @@ func fill(v reflect.Value, n *int) {
 		v.Set(reflect.ValueOf(&CreateTopic{Name: "wrapped"}))
 	case reflect.Struct:
 		for i := range v.NumField() {
-			// Five fields are local to a node, and Stored is set by the kind.
+			// Six fields are local to a node, and Stored is set by the kind.
 			if name := v.Type().Field(i).Name; name != "Unjoined" && name != "Cached" && name != "Stored" &&
-				name != "Matches" && name != "Gaps" && v.Field(i).Type() != reflect.TypeFor[[]GroupPartition]() {
+				name != "Matches" && name != "Gaps" && v.Field(i).Type() != reflect.TypeFor[[]GroupPartition]() &&
+				v.Field(i).Type() != reflect.TypeFor[[]ShareSubscription]() {
 				fill(v.Field(i), n)
 			}
 		}

@@ -104,7 +104,8 @@ func bindFreshly(g *Gateway, rq *request, c *call.BindShareGroup, t *model.Topic
 		return
 	}
 	share := model.ShareCatalogOf(catalog).GroupConfig(c.Group).Share
-	if target, exists := catalog.Topic(share.DeadLetterTopic); share.DeadLetterTopic != "" && (!exists || target.Detached) {
+	target, exists := catalog.Topic(share.DeadLetterTopic)
+	if share.DeadLetterTopic != "" && (!exists || target.Detached) {
 		g.reply(rq, nil, model.Errorf(model.FailedPrecondition, "the dead-letter topic of group %q does not exist; "+
 			"create it, or change errors.deadletterqueue.topic.name", c.Group))
 		return
@@ -145,7 +146,7 @@ func sendBinding(g *Gateway, rq *request, c *call.BindShareGroup, req call.Reque
 	})
 }
 
-// checkShareConsumer refuses the options of pulls, acks and nacks that were added for share groups, if they cannot work.
+// checkShareConsumer refuses Pull.Scope, Ack.WhileLeased and Nack.MemberLost where they cannot work.
 func checkShareConsumer(catalog model.Catalog, s *model.Subscription) *model.Error {
 	if s.Settings.Mode != model.ModeShared {
 		return model.Errorf(model.FailedPrecondition, "subscription %s is not in shared mode", s.Ref())
@@ -171,7 +172,8 @@ func getGroupConfig(g *Gateway, rq *request, c *call.GetGroupConfig) {
 }
 
 // withShareGroup returns a coordinator's description, which may be nil, with what the catalog knows of a share group.
-func withShareGroup(catalog model.Catalog, name string, d *call.GroupDescription) (*call.GroupDescription, *model.Error) {
+func withShareGroup(catalog model.Catalog, name string, d *call.GroupDescription,
+) (*call.GroupDescription, *model.Error) {
 	subscriptions := model.ShareCatalogOf(catalog).ShareSubscriptions(name)
 	switch {
 	case d == nil && len(subscriptions) == 0:

@@ -28,7 +28,6 @@ func (m *Machine) Audit(a *audit.Report) {
 		a.Require("a subscription's coordinator exists", s.index.group[d.Coordinator] != nil)
 		a.Require("a share group's subscriptions are indexed",
 			d.Settings.ShareGroup == "" || slices.Contains(s.index.shareGroup[d.Settings.ShareGroup], d))
-		a.Require("only a share group's own subscription discards", !d.Settings.Discards() || d.Settings.Automatic == model.On)
 		aliases += audit.Count(d.Alias != "")
 	}
 	for _, g := range s.groups {

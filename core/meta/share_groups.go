@@ -155,7 +155,7 @@ func (s *state) configuredSubscriptions(r *call.ConfigureGroup) (updated []model
 		if needsLimit := set.DeadLetterTopic != "" && set.MaxAttempts == 0; r.SetsMaxAttempts || needsLimit {
 			set.MaxAttempts = wanted.MaxAttempts
 		}
-		if set.Discards() && set.Automatic != model.On {
+		if set.MaxAttempts > 0 && set.DeadLetterTopic == "" && !set.Discards() {
 			return nil, model.Errorf(model.FailedPrecondition, "subscription %s would drop messages after their last "+
 				"attempt, and the group has not created it; give it a dead-letter topic", d.Ref())
 		}

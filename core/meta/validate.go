@@ -136,7 +136,7 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 // validateTogether looks at what fields mean to each other.
 func validateTogether(s model.SubscriptionSettings) *model.Error {
 	switch {
-	case s.Discards() && s.Automatic != model.On:
+	case s.MaxAttempts > 0 && s.DeadLetterTopic == "" && !s.Discards():
 		return model.Invalid("max_delivery_attempts",
 			"requires a dead_letter_topic for messages that exhaust their attempts")
 	case s.MaxAttempts == 0 && s.DeadLetterTopic != "":

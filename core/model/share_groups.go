@@ -22,7 +22,9 @@ const shareBackoff = time.Millisecond
 
 // Discards reports whether a message is dropped after its last attempt or a reject. Only a subscription that a share
 // group has created can have a limit on attempts without a dead-letter topic.
-func (s *SubscriptionSettings) Discards() bool { return s.MaxAttempts > 0 && s.DeadLetterTopic == "" }
+func (s *SubscriptionSettings) Discards() bool {
+	return s.Automatic == On && s.MaxAttempts > 0 && s.DeadLetterTopic == ""
+}
 
 // GroupConfig is what Kafka clients have configured for a group ID. It exists independently of the group.
 type GroupConfig struct {

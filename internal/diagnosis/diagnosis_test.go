@@ -75,8 +75,12 @@ func TestCauses(t *testing.T) {
 		"one burst of failures": {func(s *sample) {
 			s.Description.Health.Failing = call.FailureRun{Messages: 5, For: time.Minute, LastAgo: time.Minute}
 		}, Retrying, false, "failing for 60s"},
+		"dropped message": {func(s *sample) {
+			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.Automatic = 5, model.On
+			s.Description.Health.Discards = call.Discards{Count: 2, LastAgo: time.Minute}
+		}, Discarding, true, "was dropped 60s ago"},
 		"spent budget": {func(s *sample) {
-			s.Subscription.Settings.MaxAttempts = 5
+			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.DeadLetterTopic = 5, "dead"
 			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Hour}
 			s.fails(0, time.Hour, "")
 		}, Failing, true, "dead-letter this one with `tapedeck subscription skip orders/mail 3/2`"},

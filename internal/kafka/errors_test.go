@@ -81,6 +81,7 @@ var groupErrors = []struct {
 	{model.FailedPrecondition, call.ReasonFencedEpoch, "", FencedMemberEpoch, FencedMemberEpoch},
 	{model.FailedPrecondition, call.ReasonStaleEpoch, "", StaleMemberEpoch, StaleMemberEpoch},
 	{model.FailedPrecondition, call.ReasonUnreleasedInstance, "", UnreleasedInstanceID, UnreleasedInstanceID},
+	{model.NotFound, call.ReasonUnbound, "", GroupIDNotFound, GroupIDNotFound},
 	{model.Unavailable, call.ReasonGroupChanged, "", CoordinatorNotAvailable, CoordinatorNotAvailable},
 	{model.InvalidArgument, "", "assignor", UnsupportedAssignor, UnsupportedAssignor},
 	{model.InvalidArgument, "", "pattern", InvalidRegularExpression, InvalidRegularExpression},

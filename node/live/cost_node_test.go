@@ -126,6 +126,10 @@ func (n *costNode) populate() {
 	for range 10 {
 		must(conn.Call(kafkatest.Produce("t", 0, kafkatest.Plain(strings.Repeat("x", 1e6)))))
 	}
+	metadata := kafkatest.Metadata("t")
+	metadata.Version = 12
+	costTopicID = must(conn.Call(metadata)).(*kmsg.MetadataResponse).Topics[0].TopicID
+	must(conn.Call(kafkatest.ConfigureGroup("shared", "share.auto.offset.reset", "earliest")))
 	commit := kafkatest.Commit("g", "t", 0, 0)
 	commit.Topics[0].Partitions[0].Metadata = new(strings.Repeat("x", 4096))
 	must(conn.Call(commit))
@@ -166,6 +170,10 @@ type sender func(token string, data []byte, complete bool) (responseBytes int)
 func (n *costNode) sendKafka(token string, data []byte, complete bool) int {
 	conn := n.dial(token)
 	defer func() { _ = conn.Close() }()
+	const keyAt = 4
+	if token != "" && len(data) > keyAt+1 && kmsg.Key(data[keyAt+1]) == kmsg.ShareAcknowledge {
+		_, _ = conn.Call(kafkatest.ShareFetch("shared", "m", costTopicID)) // it needs a session
+	}
 	_, _ = conn.Write(data) // the node may have closed the connection
 	if !complete {
 		_ = conn.Conn.(*net.TCPConn).CloseWrite()

@@ -144,6 +144,9 @@ func emptySamples(methods string) map[string]string {
 	return samples
 }
 
+// costTopicID is the ID of topic t on the node under test.
+var costTopicID [16]byte
+
 // kafkaSamples returns a new request for every API. The test sets the version.
 func kafkaSamples() map[kmsg.Key]kmsg.Request {
 	produce := kafkatest.Produce("w", 0, kafkatest.Plain("x"))
@@ -151,6 +154,8 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 	produce.Topics[0].TopicID = [16]byte{1}
 	fetch := kafkatest.Fetch("t", 0)
 	fetch.Topics[0].Partitions[0].PartitionMaxBytes = 16 << 20
+	shareFetch := kafkatest.ShareFetch("shared", "m", costTopicID, 0)
+	shareFetch.MaxBytes = 16 << 20
 	metadata := kafkatest.Metadata("t")
 	metadata.AllowAutoTopicCreation = false
 	return map[kmsg.Key]kmsg.Request{
@@ -196,7 +201,20 @@ func kafkaSamples() map[kmsg.Key]kmsg.Request {
 			SubscribedTopicNames: []string{"t"},
 			Topics:               []kmsg.ConsumerGroupHeartbeatRequestTopic{{Partitions: []int32{0}}}},
 		kmsg.ConsumerGroupDescribe: &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}},
-		kmsg.ShareGroupHeartbeat:   &kmsg.ShareGroupHeartbeatRequest{GroupID: "g"},
+
+		kmsg.ShareGroupHeartbeat: kafkatest.ShareJoin("shared", "m", "t"),
+		kmsg.ShareGroupDescribe:  &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"shared"}},
+		kmsg.ShareFetch:          shareFetch,
+		kmsg.ShareAcknowledge:    kafkatest.ShareAcknowledge("shared", "m", 1, costTopicID, 0, 0, 1),
+		kmsg.DescribeShareGroupOffsets: &kmsg.DescribeShareGroupOffsetsRequest{
+			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "shared",
+				Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: "t", Partitions: []int32{0}}}}}},
+		kmsg.AlterShareGroupOffsets: &kmsg.AlterShareGroupOffsetsRequest{GroupID: "idle",
+			Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+				{Topic: "t", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}},
+		kmsg.DeleteShareGroupOffsets: &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "idle",
+			Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "w"}}},
+		kmsg.ListConfigResources: &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{2}},
 
 		kmsg.CreateTopics: &kmsg.CreateTopicsRequest{ValidateOnly: true,
 			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}}},

@@ -24,7 +24,8 @@ var decoderBypasses = map[string][]string{
 	"live.NewSlicer":          {"cmd/internal/nodecmd/export.go", "cmd/internal/nodecmd/export_chunks.go"}, // offline
 	// These hold a slot while they decode.
 	"Decoder.Unpack": {"node/live/node.go", "node/live/adapter.go", "node/live/internal/services/encode.go",
-		"node/live/internal/kafkaapi/read.go", "node/live/internal/pusher/runner.go"},
+		"node/live/internal/kafkaapi/read.go", "node/live/internal/kafkaapi/share_fetch.go",
+		"node/live/internal/pusher/runner.go"},
 	// It builds all messages of a batch. Package session runs in clients.
 	"View.Messages": {"core/batch/message.go", "core/batch/slice.go", "core/session/track.go", "node/live/adapter.go"},
 }

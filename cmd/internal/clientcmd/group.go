@@ -20,7 +20,7 @@ type groupCommands struct {
 	Get      groupGetCmd    `cmd:"" help:"Show a group's members, offsets and lag."`
 	Describe groupGetCmd    `cmd:"" help:"Alias for get."`
 	Reset    groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
-	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets or the subscriptions that it created."`
+	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets or own subscriptions."`
 }
 
 // orDash formats a number that may be unknown.

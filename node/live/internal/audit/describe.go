@@ -56,7 +56,8 @@ func fields(prefix string, v reflect.Value) (out []string) {
 			out = append(out, fields(name+".", reflect.Indirect(value))...)
 		case field.Type == reflect.TypeFor[[]call.GroupOffset]():
 			out = append(out, name+"="+describeOffsets(value.Interface().([]call.GroupOffset)))
-		case field.Name == "KafkaConfig", field.Name == "RemoveKafkaConfig", field.Name == "Lost":
+		case field.Name == "KafkaConfig", field.Name == "RemoveKafkaConfig", field.Name == "Lost",
+			name == "Config.Values":
 			out = append(out, fmt.Sprintf("%s=%v", name, value))
 		case field.Name == "Filter", value.Kind() == reflect.Slice && name != "Offsets" && name != "Partitions":
 			out = append(out, name+"=(set)")

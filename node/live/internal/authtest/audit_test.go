@@ -78,6 +78,12 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 		{&kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: -1},
 			`action=ConsumerHeartbeat detail="Group=g Member=m Generation=-1`},
 		{&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, `action=DeleteGroup detail="Group=g"`},
+		{kafkatest.ShareJoin("joined", "m", "t"), `action=BindShareGroup detail="Group=joined Topic=t `},
+		{kafkatest.ShareFetch("shared", "m", c.topicID("t"), 0), `action=BindShareGroup detail="Group=shared Topic=t `},
+		{kafkatest.ConfigureGroup("shared", "share.delivery.count.limit", "3"), "Values=[{share.delivery.count.limit 3}]"},
+		{resetShareGroup("shared", "t"), `action=Seek detail="Subscription=t/shared `},
+		{&kmsg.DeleteShareGroupOffsetsRequest{GroupID: "shared",
+			Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "t"}}}, `detail="Group=shared Topic=t"`},
 		{kafkaRules[kmsg.CreateACLs].request, `action=GrantPermission detail="nobody kafka-read t"`},
 		{kafkaRules[kmsg.DeleteACLs].request, `action=RevokePermission detail="nobody kafka-read t"`},
 	}
@@ -98,7 +104,7 @@ func TestEveryKafkaChangeIsAudited(t *testing.T) {
 		kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups,
 		kmsg.DescribeConfigs, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.OffsetForLeaderEpoch,
 		kmsg.DescribeLogDirs, kmsg.ListPartitionReassignments, kmsg.DescribeACLs, kmsg.ConsumerGroupDescribe,
-		kmsg.ShareGroupHeartbeat}
+		kmsg.ShareGroupDescribe, kmsg.ShareAcknowledge, kmsg.DescribeShareGroupOffsets, kmsg.ListConfigResources}
 	c.grant("ann", "admin")
 	for key, rule := range kafkaRules {
 		if changing[key.Int16()] || rule.allowed == open {

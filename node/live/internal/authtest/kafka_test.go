@@ -63,7 +63,19 @@ var kafkaRules = map[kmsg.Key]struct {
 		&kmsg.ConsumerGroupHeartbeatRequest{Group: "t", MemberID: "m", MemberEpoch: 1}, kafka.UnknownMemberID},
 	kmsg.ConsumerGroupDescribe: {"consume manage monitor", &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"t"}},
 		kafka.GroupIDNotFound},
-	kmsg.ShareGroupHeartbeat: {anyPrincipal, &kmsg.ShareGroupHeartbeatRequest{Version: 1}, kafka.UnsupportedVersion},
+
+	kmsg.ShareGroupHeartbeat: {"consume",
+		&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "t", MemberID: "m", MemberEpoch: 1}, kafka.UnknownMemberID},
+	kmsg.ShareGroupDescribe: {"consume manage monitor",
+		&kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{"t"}}, kafka.GroupIDNotFound},
+	kmsg.ShareFetch: {"consume", kafkatest.ShareFetch("t", "m", [16]byte{1}, 0), kafka.UnknownTopicID},
+	kmsg.ShareAcknowledge: {"consume", kafkatest.ShareAcknowledge("t", "other", 1, [16]byte{1}, 0, 0, 1),
+		kafka.ShareSessionNotFound},
+	kmsg.DescribeShareGroupOffsets: {"consume manage monitor", &kmsg.DescribeShareGroupOffsetsRequest{
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "t"}}}, 0},
+	kmsg.AlterShareGroupOffsets:  {"consume", &kmsg.AlterShareGroupOffsetsRequest{GroupID: "t"}, 0},
+	kmsg.DeleteShareGroupOffsets: {"manage", &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "t"}, kafka.GroupIDNotFound},
+	kmsg.ListConfigResources:     {anyPrincipal, &kmsg.ListConfigResourcesRequest{Version: 1}, 0},
 
 	kmsg.CreateTopics: {"manage", &kmsg.CreateTopicsRequest{Version: 4, ValidateOnly: true,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},

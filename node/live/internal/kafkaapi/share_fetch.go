@@ -273,7 +273,8 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 func (f *shareFetcher) acquire(s shareSource, pull *call.Pull, result *call.PullResult) *model.Error {
 	acquired := sharegroup.ByPartition(result)
 	records, err := f.encode(s, result, acquired)
-	isAcquired := err == nil && f.session.Use(s.id, func(c *sharegroup.Consumer) { c.Acquire(result, f.server.monotonic()) })
+	record := func(c *sharegroup.Consumer) { c.Acquire(result, f.server.monotonic()) }
+	isAcquired := err == nil && f.session.Use(s.id, record)
 	if !isAcquired {
 		// Messages that cannot be decoded are left to expire, so that they use up their attempts.
 		if err == nil || err.Code != model.DataLoss {

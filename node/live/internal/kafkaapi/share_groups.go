@@ -33,7 +33,8 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 	if c.Leaves() {
 		return
 	}
-	if refusal := r.bindTopics(c); refusal != nil {
+	topics := r.encodeAssignment(assigned.Partitions).Topics
+	if refusal := r.bindTopics(c, topics); refusal != nil {
 		leave := *c
 		leave.Generation, leave.HasTopics, leave.Topics = call.LeaveEpoch, false, nil
 		_, _ = submit[*call.ConsumerAssignment](r.ctx, r, &leave, 0) // otherwise its session ends
@@ -43,7 +44,7 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 	}
 	resp.HeartbeatIntervalMillis = int32(interval.Milliseconds())
 	resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
-	for _, t := range r.encodeAssignment(assigned.Partitions).Topics {
+	for _, t := range topics {
 		resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions,
 			kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: t.TopicID, Partitions: t.Partitions})
 	}
@@ -51,13 +52,17 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 
 // bindTopics returns why a member can never consume one of the topics that it names. A fetch would find that too, but
 // only the message of a heartbeat's error reaches the user. The fetch deals with any other failure.
-func (r *request) bindTopics(c *call.ConsumerHeartbeat) *kafka.Error {
+func (r *request) bindTopics(c *call.ConsumerHeartbeat, assigned []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic,
+) *kafka.Error {
+	if !c.HasTopics {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(r.checkedAs(kmsg.ShareFetch).ctx, shareCallTimeout)
 	defer cancel()
-	topics := distinct(c.Topics)
+	topics := r.resolveTopics(len(assigned), true, func(i int) (string, uuid) { return "", assigned[i].TopicID })
 	refusals := make([]*kafka.Error, len(topics))
 	parallel(len(topics), func(i int) {
-		_, err := r.bind(ctx, c.Group, topicRef{name: topics[i]})
+		_, err := r.bind(ctx, c.Group, topics[i])
 		if err != nil && isUnusable(err) {
 			refusals[i] = &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 		}

@@ -114,7 +114,8 @@ func (r *request) describeShareTopic(ref, name string, numbers []int32, wantsAll
 	var cursors []call.SubscriptionPartition
 	if ref != "" && err == nil {
 		var described *call.GetSubscriptionResult
-		if described, err = submit[*call.GetSubscriptionResult](r.ctx, r, &call.GetSubscription{Subscription: ref}, 0); err == nil {
+		described, err = submit[*call.GetSubscriptionResult](r.ctx, r, &call.GetSubscription{Subscription: ref}, 0)
+		if err == nil {
 			cursors = described.Partitions
 		}
 	}

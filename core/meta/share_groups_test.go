@@ -1,0 +1,64 @@
+package meta
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+func machineWithShareGroup(t *testing.T) *Machine {
+	m := machineAtV2(t)
+	applyAll(t, m, 0, &call.SetClusterVersion{Version: compat.V6}, &call.CreateTopic{Name: "a"}, &call.CreateTopic{Name: "b"},
+		&call.CreateTopic{Name: "dead"},
+		&call.CreateSubscription{Topic: "a", Name: "g", Settings: model.ShareSettings{}.Settings("g")},
+		&call.CreateSubscription{Topic: "b", Name: "g", Settings: model.SubscriptionSettings{Mode: model.ModeShared}},
+		&call.UpdateSubscription{Subscription: "b/g", Settings: model.SubscriptionSettings{ShareGroup: "g"}})
+	return m
+}
+
+func configure(m *Machine, share model.ShareSettings) *call.ConfigureGroup {
+	return &call.ConfigureGroup{Config: model.GroupConfig{Name: "g", Share: share}, Based: m.state.version,
+		SetsAckDeadline: true, SetsMaxAttempts: true, SetsDeadLetterTopic: true}
+}
+
+func TestAGroupsConfigurationChangesAllItsSubscriptionsOrNone(t *testing.T) {
+	m := machineWithShareGroup(t)
+	applyAll(t, m, model.FailedPrecondition, configure(m, model.ShareSettings{AckDeadline: time.Minute}))
+	if d, _ := m.state.Subscription("a/g"); d.Settings.AckDeadline == time.Minute {
+		t.Error("a refused configuration has changed a subscription")
+	}
+
+	share := model.ShareSettings{MaxAttempts: 3, DeadLetterTopic: "dead"}
+	change := configure(m, share)
+	applyAll(t, m, 0, change)
+	for _, d := range m.state.ShareSubscriptions("g") {
+		if d.Settings.MaxAttempts != 3 || d.Settings.DeadLetterTopic != "dead" {
+			t.Errorf("%s has %+v", d.Ref(), d.Settings)
+		}
+	}
+	// Both were derived from the earlier configuration.
+	applyAll(t, m, model.Unavailable, change,
+		&call.CreateSubscription{Topic: "dead", Name: "g", Settings: model.ShareSettings{}.Settings("g")})
+
+	restored := machineAtV2(t)
+	applyAll(t, restored, 0, &call.SetClusterVersion{Version: compat.V6}, &call.BeginRestore{Source: 7, Catalog: m.Snapshot()})
+	if s := restored.state; s.GroupConfig("g").Share != share || len(s.ShareSubscriptions("g")) != 2 {
+		t.Errorf("a restore gave %+v and %d subscriptions", s.GroupConfig("g"), len(s.ShareSubscriptions("g")))
+	}
+}
+
+func TestOnlyAGroupsOwnSubscriptionsEndWithItOrTheirTopic(t *testing.T) {
+	m := machineWithShareGroup(t)
+	applyAll(t, m, model.FailedPrecondition, &call.DeleteTopic{Name: "b"})
+	applyAll(t, m, model.InvalidArgument,
+		&call.UpdateSubscription{Subscription: "b/g", Settings: model.SubscriptionSettings{Automatic: model.On}},
+		&call.UpdateSubscription{Subscription: "b/g", Settings: model.SubscriptionSettings{MaxAttempts: 3}})
+	applyAll(t, m, 0, &call.UnbindShareGroup{Group: "g"})
+	if all := m.state.Subscriptions(); len(all) != 1 || all[0].Ref() != "b/g" || len(m.state.ShareGroups()) > 0 {
+		t.Errorf("%d subscriptions and the groups %v remain", len(all), m.state.ShareGroups())
+	}
+	applyAll(t, machineWithShareGroup(t), 0, &call.DeleteTopic{Name: "a"})
+}

@@ -11,8 +11,8 @@ import (
 
 func machineWithShareGroup(t *testing.T) *Machine {
 	m := machineAtV2(t)
-	applyAll(t, m, 0, &call.SetClusterVersion{Version: compat.V6}, &call.CreateTopic{Name: "a"}, &call.CreateTopic{Name: "b"},
-		&call.CreateTopic{Name: "dead"},
+	applyAll(t, m, 0, &call.SetClusterVersion{Version: compat.V6},
+		&call.CreateTopic{Name: "a"}, &call.CreateTopic{Name: "b"}, &call.CreateTopic{Name: "dead"},
 		&call.CreateSubscription{Topic: "a", Name: "g", Settings: model.ShareSettings{}.Settings("g")},
 		&call.CreateSubscription{Topic: "b", Name: "g", Settings: model.SubscriptionSettings{Mode: model.ModeShared}},
 		&call.UpdateSubscription{Subscription: "b/g", Settings: model.SubscriptionSettings{ShareGroup: "g"}})
@@ -33,6 +33,7 @@ func TestAGroupsConfigurationChangesAllItsSubscriptionsOrNone(t *testing.T) {
 
 	share := model.ShareSettings{MaxAttempts: 3, DeadLetterTopic: "dead"}
 	change := configure(m, share)
+	m.state.version++
 	applyAll(t, m, 0, change)
 	for _, d := range m.state.ShareSubscriptions("g") {
 		if d.Settings.MaxAttempts != 3 || d.Settings.DeadLetterTopic != "dead" {
@@ -44,7 +45,8 @@ func TestAGroupsConfigurationChangesAllItsSubscriptionsOrNone(t *testing.T) {
 		&call.CreateSubscription{Topic: "dead", Name: "g", Settings: model.ShareSettings{}.Settings("g")})
 
 	restored := machineAtV2(t)
-	applyAll(t, restored, 0, &call.SetClusterVersion{Version: compat.V6}, &call.BeginRestore{Source: 7, Catalog: m.Snapshot()})
+	applyAll(t, restored, 0, &call.SetClusterVersion{Version: compat.V6},
+		&call.BeginRestore{Source: 7, Catalog: m.Snapshot()})
 	if s := restored.state; s.GroupConfig("g").Share != share || len(s.ShareSubscriptions("g")) != 2 {
 		t.Errorf("a restore gave %+v and %d subscriptions", s.GroupConfig("g"), len(s.ShareSubscriptions("g")))
 	}

@@ -36,7 +36,8 @@ func TestGroupKeysBecomeSettings(t *testing.T) {
 }
 
 func TestOnlyKeysThatChangeReachTheSubscriptions(t *testing.T) {
-	current := &call.GroupConfigResult{Config: model.GroupConfig{Values: model.Labels{{Key: lockDurationKey, Value: "2000"}}}}
+	current := &call.GroupConfigResult{}
+	current.Config.Values = model.Labels{{Key: lockDurationKey, Value: "2000"}}
 	unset := []ConfigChange{{Name: deadLetterKey, Op: DeleteConfig}}
 	if got, _ := PlanGroupConfig(current, unset, false); got.ChangesSubscriptions() {
 		t.Errorf("deleting a key that is not set gave %+v", got)

@@ -94,6 +94,17 @@ var notDrawn = map[string]string{
 
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
+
+	"BindShareGroup":  "the share workload",
+	"GetGroupConfig":  "the share workload",
+	"Pull.Scope":      "the share workload",
+	"Ack.WhileLeased": "the share workload",
+	"Nack.MemberLost": "the share workload",
+
+	"CreateSubscriptionCall.Settings.ShareGroup": "only BindShareGroup sets it",
+	"CreateSubscriptionCall.Settings.Automatic":  "only BindShareGroup sets it",
+	"UpdateSubscription.Settings.ShareGroup":     "only BindShareGroup sets it",
+	"UpdateSubscription.Settings.Automatic":      "only BindShareGroup sets it",
 }
 
 // visit calls f with the path of each field of a request, and whether the field is set.

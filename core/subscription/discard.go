@@ -62,11 +62,12 @@ func (v *discardCommand) apply(s *state) outcome {
 	return outcome{}
 }
 
-// isDiscardable is false for a message whose dead letter is being written, from before its topic was unset.
+// isDiscardable is false for a message whose dead letter is being written, from before its topic was unset,
+// and for one that a consumer holds, from before the limit was lowered.
 func (p *partition) isDiscardable(o model.Offset, attempts uint32) bool {
 	mv := p.letters.move
 	isMoving := mv != nil && !mv.void && mv.offset == o
-	return !isMoving && p.failure(o).exhausted(attempts)
+	return !isMoving && !p.isLeased(o) && p.failure(o).exhausted(attempts)
 }
 
 // discardExhausted proposes to drop the exhausted messages, unless such an entry is under way.

@@ -114,7 +114,8 @@ func (d *sharedDelivery) draining(w *wait, now model.Mono) bool {
 func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bool {
 	req := w.req.(*call.Grant)
 	s, c := d.ls.sessions[req.Member], d.worker(req.Member)
-	if b.isolates(s.joined) {
+	yields := c.yieldsToSuspect(req, b, b.member(s.joined), now)
+	if yields || b.isolates(s.joined) {
 		return false
 	}
 	if b.member(keyHolder(req, s.joined)).keyReady {

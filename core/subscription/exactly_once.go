@@ -31,6 +31,8 @@ type exactlyOnce struct {
 	ended []endedLease
 	// forgotten is the last delivery that was dropped from ended. Any lease up to it may have ended.
 	forgotten uint64
+	// isShared says that a share consumer has pulled. Its acks need ended too, whatever the setting.
+	isShared bool
 }
 
 // endedLease is a range of one delivery that ended without an ack.
@@ -71,7 +73,7 @@ func (e *exactlyOnce) update(setting exactlyOnceSetting) {
 	if !setting.on && setting.changed <= e.changed {
 		return
 	}
-	if setting.on != e.on {
+	if setting.on != e.on && !e.isShared {
 		e.ended, e.forgotten = nil, 0
 	}
 	e.exactlyOnceSetting = setting
@@ -79,7 +81,7 @@ func (e *exactlyOnce) update(setting exactlyOnceSetting) {
 
 // record adds a lease that has ended. The command must call trim after its last one.
 func (e *exactlyOnce) record(l endedLease) {
-	if !e.on || l.delivery <= e.forgotten {
+	if !(e.on || e.isShared) || l.delivery <= e.forgotten {
 		return
 	}
 	i, _ := slices.BinarySearchFunc(e.ended, l, compareEnded)
@@ -188,6 +190,7 @@ func codeExactlyOnceSetting(c *wire.Codec, s *exactlyOnceSetting) {
 func (e *exactlyOnce) code(c *wire.Codec) {
 	codeExactlyOnceSetting(c, &e.exactlyOnceSetting)
 	wire.Uint(c, &e.forgotten)
+	c.Bool(&e.isShared)
 	wire.Slice(c, &e.ended, func(c *wire.Codec, l *endedLease) {
 		wire.Uint(c, &l.delivery)
 		wire.Uint(c, &l.partition)

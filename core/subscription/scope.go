@@ -50,6 +50,29 @@ func (d *sharedDelivery) startAtRandom(h host.Group, scope *call.Scope) {
 	d.next, d.nextOld, d.nextHeads = origin, origin, origin
 }
 
+// yieldsToSuspect reports whether a pull must let one of its member's other scopes go first. A suspect needs a member
+// without leases, which a backlog in another scope would otherwise never leave it.
+func (c *competing) yieldsToSuspect(req *call.Grant, b *backlog, mb memberBacklog, now model.Mono) bool {
+	if req.Scope == nil || len(b.suspects) == 0 {
+		return false
+	}
+	hasSuspect := false
+	for at := range b.suspects { // order: any will do
+		if hasSuspect = req.Scope.Has(at.partition); hasSuspect {
+			break
+		}
+	}
+	switch {
+	case !hasSuspect:
+		return now < c.suspectFirst
+	case mb.leased > 0:
+		c.suspectFirst = now.Add(req.Wait + reservationTimeout)
+	default: // it reads now, and must not hold the others back for long if that fails
+		c.suspectFirst = min(c.suspectFirst, now.Add(reservationTimeout))
+	}
+	return false
+}
+
 // stalledScopes are the scopes whose first queued pull must go on waiting.
 type stalledScopes []*call.Scope
 

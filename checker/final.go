@@ -40,4 +40,6 @@ type LogMessage struct {
 type FinalSubscription struct {
 	Subscription string   `json:"subscription"`
 	Partitions   []Cursor `json:"partitions,omitempty"`
+	// Discarded is the subscription's own count of the messages that it has dropped.
+	Discarded uint64 `json:"discarded,omitempty"`
 }

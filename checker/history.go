@@ -172,6 +172,7 @@ type (
 		Behind       bool             `json:"behind,omitempty"`   // the client lets go of what it holds behind it of its key
 		Delivery     uint64           `json:"delivery,omitempty"` // shared mode: the delivery that it ends
 		Delay        Moment           `json:"delay,omitempty"`    // no redelivery for this long after the call
+		Reject       bool             `json:"reject,omitempty"`   // the message is given up, whatever its attempts
 	}
 
 	// Seek moves a subscription's cursors.
@@ -257,6 +258,8 @@ type (
 		Compacted bool `json:"compacted,omitempty"`
 		// Redriven says that each dead letter of a subscription may be republished to its topic once.
 		Redriven bool `json:"redriven,omitempty"`
+		// Discards says that a message may be dropped instead of becoming a dead letter.
+		Discards bool `json:"discards,omitempty"`
 	}
 	// Delete removes a topic or a subscription; the other name is empty.
 	Delete struct {

@@ -21,6 +21,8 @@ type sub struct {
 	members membersOf
 	// wild is the first call of a seek of unknown outcome to all partitions.
 	wild Moment
+
+	discarded uint64 // messages that only a discard explains
 }
 
 type ownerKey struct {

@@ -259,7 +259,8 @@ func created(c *call.CreateSubscriptionCall, g Guarantees) checker.Create {
 	return checker.Create{Subscription: c.Topic + "/" + c.Name, Start: Target(c.Start.Kind), Time: c.Start.Time,
 		Shared: s.Mode == model.ModeShared, KeyOrdered: s.KeyOrdered, Attempts: s.MaxAttempts,
 		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: g.Tag, Isolates: g.IsolatesLastAttempt,
-		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused, Redriven: g.Redriven}
+		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused, Redriven: g.Redriven,
+		Discards: s.Discards()}
 }
 
 // ack notes one operation per partition named, for what is acked up to an offset
@@ -287,6 +288,9 @@ func (r *Recorder) ack(client checker.ClientID, c *call.Ack) Respond {
 			if err == nil { // a partition has one result, however often the request names it
 				results, p := result.(*call.AckCallResult).Results, r.History.Ops[i].Ack.Partition
 				res = results[slices.IndexFunc(results, func(a call.AckResult) bool { return a.Partition == p })]
+				if res.Err == nil && c.WhileLeased {
+					res.Err = refusalIn(result.(*call.AckCallResult), p)
+				}
 			}
 			if op, ok := r.end(i, res.Err); ok {
 				op.Ack.Cursor = res.Cursor
@@ -301,11 +305,16 @@ func (r *Recorder) nack(client checker.ClientID, c *call.Nack) Respond {
 	behind := c.Sequence != 0 // core/session numbers its nacks, and keeps the order of keys; members by hand do neither
 	for i, o := range c.Offsets {
 		n := &checker.Nack{Subscription: c.Subscription, Member: c.Member, Generation: c.Generation, Partition: o.Partition,
-			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.Cluster.MinDelay(c.Delay)}
+			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.Cluster.MinDelay(c.Delay),
+			Reject: c.Reject}
 		if i < len(c.Deliveries) {
 			n.Delivery = c.Deliveries[i]
 		}
 		ops = append(ops, r.begin(client, checker.Op{Nack: n}))
+		if c.Unsent && n.Delivery != 0 { // it uses no attempt
+			ops = append(ops, r.begin(client, checker.Op{Drain: &checker.Drain{Subscription: c.Subscription,
+				Member: c.Member, Partition: o.Partition, Delivery: n.Delivery, Offsets: []model.Offset{o.Offset}}}))
+		}
 	}
 	return func(_ call.ClientResult, err *model.Error) {
 		if len(ops) > 1 && err != nil {

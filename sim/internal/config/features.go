@@ -52,6 +52,7 @@ func (o *Options) featureTable() []feature {
 		{"lookups", load.Lookups > 0},
 		{"kafka", load.Kafka > 0},
 		{"consumer-groups", load.Group > 0},
+		{"share-groups", load.Share > 0},
 		{"retention", op.Retention > 0 ||
 			topic(func(t TopicOptions) bool { return t.RetentionTime > 0 || t.RetentionBytes > 0 })},
 		{"topic-changes", op.Topic > 0 || op.Partitions > 0 || op.Names > 0},

@@ -111,6 +111,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract), numberKnob("push", &l.Push),
 		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group), numberKnob("schedulers", &l.Schedulers),
 		numberKnob("group_protocol", &l.GroupProtocol),
+		numberKnob("share", &l.Share), numberKnob("share_kind", &l.ShareKind),
 		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive), numberKnob("secured", &l.Secured),
 		numberKnob("lookups", &l.Lookups), numberKnob("tail", &l.Tail), numberKnob("pubsub", &l.PubSub),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),

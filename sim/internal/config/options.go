@@ -145,6 +145,8 @@ type LoadFields[R ~int] struct {
 	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
 	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
 	GroupProtocol int // of their processes: 0 classic, 1 consumer, 2 either
+	Share         int // members of a Kafka share group on the first topic, which fail records, close and crash
+	ShareKind     int // of its subscription: 0 discards, 1 has dead letters, 2 is an operator's, 3 also has key order
 	Schedulers    int // clients that schedule and cancel messages of the first topic
 	Compact       int // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
 	Lookups       int // clients that look up timestamps in the first topic; messages then get event times out of order
@@ -237,6 +239,7 @@ func finish(o Options, tape *random.Reader) Options {
 	drawMinority(tape.Stream(o.Seed, "options minority"), &o)
 	drawScrubRate(tape.Stream(o.Seed, "options scrub rate"), &o)
 	drawGroupProtocol(tape.Stream(o.Seed, "options group protocol"), &o)
+	drawShareGroup(tape.Stream(o.Seed, "options share group"), &o)
 	o.Load.Tail = random.Pick(tape.Stream(o.Seed, "options tail"), 0, 0, 0, 1)
 	return o
 }

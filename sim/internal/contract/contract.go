@@ -41,6 +41,7 @@ var (
 	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
 	incidentCheck   = contract{"failing handlers are contained and diagnosed", failingHandlers}
 	livenessCheck   = contract{"only failed nodes lose their groups", nodeLiveness}
+	shareCheck      = contract{"share consumers get every record in time", shareGroups}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
@@ -129,6 +130,9 @@ func Run(parent *world.World) {
 		}
 		if number%livenessEvery == 0 {
 			runOne(parent, livenessCheck)
+		}
+		if parent.Opts.Load.Share > 0 {
+			runOne(parent, shareCheck)
 		}
 	}
 }

@@ -150,10 +150,10 @@ func (s *Shrinker) load() {
 			"describers": &l.Describers, "keepers": &l.Keepers, "rivals": &l.Rivals, "visitors": &l.Visitors,
 			"latecomers": &l.Latecomers, "push": &l.Push, "kafka": &l.Kafka, "group members": &l.Group,
 			"schedulers": &l.Schedulers, "compaction": &l.Compact, "redrive": &l.Redrive, "security": &l.Secured,
-			"invalid requests": &l.Invalid, "tail": &l.Tail, "pubsub": &l.PubSub}
+			"invalid requests": &l.Invalid, "tail": &l.Tail, "pubsub": &l.PubSub, "share members": &l.Share}
 	}
 	for _, name := range []string{"keepers", "visitors", "latecomers", "push", "kafka", "group members",
-		"schedulers", "compaction", "redrive", "security", "invalid requests", "tail", "pubsub",
+		"schedulers", "compaction", "redrive", "security", "invalid requests", "tail", "pubsub", "share members",
 		"seekers", "describers", "readers", "rivals", "raw consumers", "plain producers",
 		"consumers", "subscriptions", "producers"} {
 		for _, n := range []int{0, 1} {

@@ -15,6 +15,8 @@ var featureProbes = map[string]string{
 	"kafka":      probeKafkaAcknowledged,
 	"tail":       probeTailMessage,
 	"lookups":    world.ProbeLookupChecked,
+
+	"share-groups": probeShareAccepted,
 }
 
 // featuresUnderFaults returns the features that the run used, or none if it had no fault. The contracts share the

@@ -56,8 +56,8 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
-	stuck := r.inOrder(r.drainPush, r.drainPubSub, func() string { return r.drainTails(c) },
-		func() string { return r.checkFinalLogs(c) }, r.awaitBackgroundJobs, r.mendMinority,
+	stuck := r.inOrder(r.drainPush, r.drainPubSub, r.drainShare, func() string { return r.drainTails(c) },
+		func() string { return r.checkFinalLogs(c) }, r.deleteShareGroup, r.awaitBackgroundJobs, r.mendMinority,
 		r.awaiting(r.World.Diverging), r.checkIdle, r.checkNoAlarm)
 	if stuck != "" {
 		return stuck

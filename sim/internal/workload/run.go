@@ -87,6 +87,7 @@ type Runner struct {
 	tails      []*tailClient             // readers without a subscription
 	kafka      *kafkaLoad                // nil without Kafka clients
 	group      *groupLoad                // nil without a consumer group
+	share      *shareLoad                // nil without a share group
 	scheduling *scheduleLoad             // nil without scheduled messages
 	compaction *compactionLoad           // nil without compaction
 	redriving  *redriveLoad              // nil without redrives
@@ -339,7 +340,7 @@ func (r *Runner) setup() string {
 					AckDeadline: r.World.Opts.Load.Session, Filter: r.World.Opts.Load.FilterOf(i)}})
 		}
 	}
-	return r.All(c, 30*time.Second, "setup", append(qs, r.workSetup()...)...)
+	return r.All(c, 30*time.Second, "setup", append(append(qs, r.workSetup()...), r.shareSetup()...)...)
 }
 
 // startLoad starts every client. Each acts at intervals that share the
@@ -353,6 +354,7 @@ func (r *Runner) startLoad() {
 	r.startPubSub()
 	r.startKafka(every)
 	r.startGroup()
+	r.startShare()
 	r.startScheduling()
 	r.startCompaction()
 	r.startRedrives()

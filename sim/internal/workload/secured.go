@@ -55,6 +55,9 @@ func (r *Runner) setUpSecurity(c *Client) string {
 	if o.Load.Group > 0 {
 		grant(s.app, auth.GroupPrefix+"Group*", auth.Consume, auth.Manage)
 	}
+	if o.Load.Share > 0 {
+		grant(s.app, auth.GroupPrefix+sharePrefix+"*", auth.Consume, auth.Manage)
+	}
 	grant(s.stranger, strangersTopic(o.Topics[0].Name)+"/*", auth.Consume, auth.Manage)
 	if o.Load.Secured == config.SecuredWithQuotas {
 		change(auth.Change{Op: auth.SetQuota, Quota: auth.Quota{Principal: s.app.Principal,

@@ -16,6 +16,8 @@ var ownProbes = []string{
 	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"tail got a message", "subscriber reconnects with leases", "exactly-once ack refused",
 	"stream extends unread messages",
+	"share accept confirmed", "share accept refused", "share record discarded", "share group reconfigured",
+	"share group deleted", "share member evicted",
 	"kafka client follows a new leader", "lookup in a batch with LogAppendTime",
 	"group member fenced", "group member evicted", "group member revokes cooperatively", "group offsets reset",
 	"group member revokes incrementally", "group converted to the consumer protocol",

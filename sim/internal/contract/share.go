@@ -1,0 +1,309 @@
+package contract
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
+	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/sharegroup"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
+)
+
+const (
+	sharePartitions = 4
+	// sharePrompt is how long a waiting fetch may take to get a new record.
+	sharePrompt = 400 * time.Millisecond
+)
+
+// shareGroup has the subscription sub.
+var shareGroup = call.GroupRef{Group: "s"}
+
+// shareGroups checks the progress of share consumers with different partitions, and exactly which records are dropped.
+func shareGroups(c *cluster) {
+	c.start(sharePartitions)
+	c.configureGroup("share.delivery.count.limit", "3")
+	c.publish(2) // the group starts behind these
+	c.loneRecords()
+	c.backlogBesideOthers()
+	c.recordLocks()
+	c.lastAttemptAlone()
+	c.discards()
+	c.lateAccept()
+	c.lowerLimit()
+	c.recreatedGroup()
+}
+
+func (c *cluster) configureGroup(key, value string) {
+	current := c.must(&call.GetGroupConfig{GroupRef: shareGroup, Fresh: true}).(*call.GroupConfigResult)
+	command, err := kafka.PlanGroupConfig(current, []kafka.ConfigChange{{Name: key, Value: value}}, false)
+	c.require(err == nil, "setting %s=%s: %v", key, value, err)
+	c.admin(command)
+}
+
+// shareSession is a member's share session at one node.
+type shareSession struct {
+	*sharegroup.Consumer
+	c     *cluster
+	scope []model.Partition
+}
+
+func (c *cluster) shareSession(member string, scope ...model.Partition) *shareSession {
+	s := &shareSession{Consumer: sharegroup.NewConsumer(member), c: c, scope: scope}
+	s.bind()
+	return s
+}
+
+func (s *shareSession) bind() {
+	s.Bind(s.c.must(&call.BindShareGroup{GroupRef: shareGroup, Topic: "t", Create: true}).(*call.ShareBinding))
+}
+
+func (s *shareSession) now() model.Mono { return model.Mono(s.c.Loop.Now) }
+
+func (s *shareSession) startFetch(records uint32, wait time.Duration) *response {
+	return s.c.send(s.c.anyNode(), s.Pull(s.scope, records, 1<<20, wait))
+}
+
+func (s *shareSession) acquire(r *response) positions {
+	s.c.require(r.err == nil, "a fetch of %v failed: %v", s.scope, r.err)
+	result := r.result.(*call.PullResult)
+	s.Acquire(result, s.now())
+	return delivered(result)
+}
+
+func (s *shareSession) fetch(records uint32) positions {
+	return s.acquire(s.c.try(s.Pull(s.scope, records, 1<<20, sharePrompt)))
+}
+
+// fetchAll fetches until a response is empty.
+func (s *shareSession) fetchAll() (all positions) {
+	for got := s.fetch(500); len(got) > 0; got = s.fetch(500) {
+		all = append(all, got...)
+	}
+	return all
+}
+
+// acksOf takes records that ascend in each partition.
+func (s *shareSession) acksOf(records positions, kind sharegroup.AckType) (acks []sharegroup.PartitionAcks) {
+	for _, p := range s.scope {
+		acks = append(acks, sharegroup.PartitionAcks{Partition: p})
+	}
+	for _, at := range records {
+		p := &acks[slices.Index(s.scope, at.Partition)]
+		p.Batches = append(p.Batches,
+			sharegroup.Batch{First: int64(at.Offset), Last: int64(at.Offset), Types: []sharegroup.AckType{kind}})
+	}
+	return acks
+}
+
+func (s *shareSession) tryAck(records positions, kind sharegroup.AckType) *kafka.Error {
+	return s.complete(s.Acknowledge(s.acksOf(records, kind), s.now()))
+}
+
+// complete makes the calls of an acknowledgement, and returns an error of any partition.
+func (s *shareSession) complete(pending *sharegroup.Acknowledgement) *kafka.Error {
+	for i, q := range pending.Calls {
+		r := s.c.try(q)
+		pending.Record(i, r.result, r.err)
+	}
+	pending.Finish()
+	for _, p := range s.scope {
+		if err := pending.Err(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *shareSession) ack(records positions, kind sharegroup.AckType) {
+	err := s.tryAck(records, kind)
+	s.c.require(err == nil, "acknowledging %v with type %d: %v", records, kind, err)
+}
+
+// loneRecords publishes one record at a time while two members wait with several scopes each.
+func (c *cluster) loneRecords() {
+	const wait = 5 * time.Second
+	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession("a", 1), c.shareSession("a", 3),
+		c.shareSession("b", 0), c.shareSession("b", 1, 2)}
+	waiting := make([]*response, len(sessions))
+	for range 2 * sharePartitions {
+		for i, s := range sessions {
+			if waiting[i] != nil && waiting[i].done {
+				c.equal("a fetch without a new record", s.acquire(waiting[i]), positions{})
+			}
+			if waiting[i] == nil || waiting[i].done {
+				waiting[i] = s.startFetch(500, wait)
+			}
+		}
+		c.wait(c.rand.Between(0, sharePrompt))
+		p := model.Partition(c.rand.IntN(sharePartitions))
+		c.must(publishTo(p, c.messages(1)...))
+		c.wait(sharePrompt)
+		arrived := 0
+		for i, s := range sessions {
+			if waiting[i].done {
+				got := s.acquire(waiting[i])
+				s.ack(got, sharegroup.Accept)
+				arrived, waiting[i] = arrived+len(got), nil
+			}
+		}
+		// A client whose fetch has just ended without records sends the next one.
+		for i := 0; arrived == 0 && i < len(sessions); i++ {
+			if waiting[i] == nil && slices.Contains(sessions[i].scope, p) && c.Loop.Now > wait {
+				got := sessions[i].fetch(500)
+				sessions[i].ack(got, sharegroup.Accept)
+				arrived = len(got)
+			}
+		}
+		c.require(arrived == 1, "%d records arrived within %v of one in partition %d", arrived, sharePrompt, p)
+	}
+	c.wait(wait)
+}
+
+// backlogBesideOthers lets two scopes take turns. Each has a partition with a backlog, and one with a single record.
+func (c *cluster) backlogBesideOthers() {
+	const backlog, turns = 60, 40 // a fair choice misses a partition once in 2^40 runs
+	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession(random.Pick(c.rand, "a", "b"), 1, 3)}
+	busy := random.Pick(c.rand, []model.Partition{0, 1}, []model.Partition{0, 3}, []model.Partition{2, 1})
+	for p := range model.Partition(sharePartitions) {
+		count := 1
+		if slices.Contains(busy, p) {
+			count = backlog
+		}
+		c.must(publishTo(p, c.messages(count)...))
+	}
+	served := map[model.Partition]bool{}
+	for turn := 0; len(served) < sharePartitions; turn++ {
+		c.require(turn < 2*turns, "only the partitions %v were served in %d fetches", served, turn)
+		s := sessions[turn%2]
+		got := s.fetch(1)
+		c.require(len(got) == 1, "a fetch of %v with a backlog got %v", s.scope, got)
+		served[got[0].Partition] = true
+		s.ack(got, sharegroup.Accept)
+	}
+	for _, s := range sessions {
+		s.ack(s.fetchAll(), sharegroup.Accept)
+	}
+}
+
+// recordLocks fills the window of one partition, which must not hold back another.
+func (c *cluster) recordLocks() {
+	const locks, beyond = 100, 20
+	c.configureGroup("share.partition.max.record.locks", "100")
+	c.must(publishTo(0, c.messages(locks+beyond)...))
+	s := c.shareSession("a", 0, 1)
+	held := s.fetchAll()
+	c.equal("the locked records", len(held), locks)
+	c.must(publishTo(1, c.messages(1)...))
+	other := s.fetchAll()
+	c.require(len(other) == 1 && other[0].Partition == 1, "beside a full partition, a fetch got %v", other)
+	s.ack(append(held, other...), sharegroup.Accept)
+	rest := s.fetchAll()
+	c.equal("the records behind the window", len(rest), beyond)
+	s.ack(rest, sharegroup.Accept)
+}
+
+// lastAttemptAlone closes a consumer twice, so that its records have one attempt left. They must arrive one by one,
+// although their next member always holds a record of another partition.
+func (c *cluster) lastAttemptAlone() {
+	const suspects, backlog, turns = 2, 60, 30
+	c.must(publishTo(0, c.messages(suspects)...))
+	s := c.shareSession("a", 0)
+	for range 2 {
+		c.equal("the records before their last attempt", len(s.fetchAll()), suspects)
+		c.must(s.Close(s.now(), false)[0])
+	}
+	c.must(publishTo(1, c.messages(backlog)...))
+	other := c.shareSession("a", 1)
+	for turn, left := 0, suspects; left > 0; turn++ {
+		c.require(turn < turns, "%d records did not get their last attempt in %d fetches", left, turn)
+		held := other.acquire(c.try(other.Pull(other.scope, 1, 1<<20, 0)))
+		got := s.fetch(500)
+		c.require(len(got) == 0 || len(got)+len(held) == 1, "%v had a last attempt beside %v", got, held)
+		s.ack(got, sharegroup.Accept)
+		other.ack(held, sharegroup.Accept)
+		left -= len(got)
+	}
+	other.ack(other.fetchAll(), sharegroup.Accept)
+}
+
+func (c *cluster) requireDiscards(want uint64, isDiagnosed bool) {
+	c.wait(sharePrompt)
+	described := c.subscription()
+	c.equal("the count of discards", described.Description.Health.Discards.Count, want)
+	found := diagnosis.Of(described)
+	c.require((found.Cause == diagnosis.Discarding) == isDiagnosed, "after %d discards, the diagnosis is %s: %s", want,
+		found.Cause, found.Summary)
+}
+
+// discards drops one record after its three attempts and a gap, and another after a reject.
+func (c *cluster) discards() {
+	s := c.shareSession("a", 0, 1, 2, 3)
+	c.publish(1)
+	for _, kind := range []sharegroup.AckType{sharegroup.Release, sharegroup.Gap, sharegroup.Release, sharegroup.Release} {
+		c.requireDiscards(0, false)
+		got := s.fetchAll()
+		c.equal("the records with attempts left", len(got), 1)
+		s.ack(got, kind)
+	}
+	c.requireDiscards(1, true)
+	c.publish(1)
+	s.ack(s.fetchAll(), sharegroup.Reject)
+	c.disrupt()
+	c.equal("the records after their last attempt", s.fetchAll(), positions{})
+	c.requireDiscards(2, true)
+}
+
+// lateAccept delays an accept until another member has accepted the record.
+func (c *cluster) lateAccept() {
+	first, second := c.shareSession("a", 0), c.shareSession("b", 0)
+	c.publish(1)
+	held := first.fetchAll()
+	late := first.Acknowledge(first.acksOf(held, sharegroup.Accept), first.now())
+	first.ack(held, sharegroup.Release) // like the end of its lock
+	second.ack(second.fetchAll(), sharegroup.Accept)
+	c.disrupt()
+	c.require(first.complete(late) != nil, "two members' accepts of %v were confirmed", held)
+}
+
+// lowerLimit must leave a record with the consumer that holds it. A dead-letter topic then ends the discarding.
+func (c *cluster) lowerLimit() {
+	s := c.shareSession("a", 0)
+	c.publish(2)
+	s.ack(s.fetchAll(), sharegroup.Release)
+	s.ack(s.fetchAll(), sharegroup.Release)
+	held := s.fetchAll()
+	c.configureGroup("share.delivery.count.limit", "2")
+	s.fetchAll() // the coordinator notices the change
+	c.requireDiscards(2, true)
+	s.ack(held[:1], sharegroup.Accept)
+	s.ack(held[1:], random.Pick(c.rand, sharegroup.Release, sharegroup.Gap))
+	c.requireDiscards(3, true)
+
+	c.admin(&call.CreateTopic{Name: "dead", Partitions: 1})
+	c.configureGroup("errors.deadletterqueue.topic.name", "dead")
+	c.publish(1)
+	s.ack(s.fetchAll(), sharegroup.Reject)
+	c.eventually("a dead letter", func() bool { return len(c.read("dead")) == 1 })
+	c.requireDiscards(3, false)
+}
+
+// recreatedGroup deletes the group twice under a session. Its locks must not pass for those of the next subscription,
+// whose deliveries have the same numbers.
+func (c *cluster) recreatedGroup() {
+	c.configureGroup("share.auto.offset.reset", "earliest")
+	var sessions []*shareSession
+	for _, member := range []string{"a", "b"} {
+		c.must(&call.DeleteGroup{GroupRef: shareGroup})
+		c.refused(model.NotFound, &call.GetSubscription{Subscription: sub})
+		c.wait(sharePrompt) // all nodes learn of it
+		s := c.shareSession(member, 0)
+		c.equal("the first record of a new subscription", s.fetch(1), span(0, 1))
+		sessions = append(sessions, s)
+	}
+	sessions[0].bind()
+	c.require(sessions[0].tryAck(span(0, 1), sharegroup.Release) != nil, "a record of another member was released")
+	sessions[1].ack(span(0, 1), sharegroup.Accept)
+}

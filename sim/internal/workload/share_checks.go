@@ -1,0 +1,231 @@
+package workload
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
+	"github.com/tapedeck/tapedeck/internal/sharegroup"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
+)
+
+// The invariants of share groups.
+const (
+	shareAcquiresOnly  = "a share fetch acquires only what it asks for"
+	shareOneHolder     = "a locked record has one holder"
+	shareAcceptIsFinal = "a confirmed accept is final"
+	shareCounts        = "delivery counts are exact"
+	shareMembership    = "a share group has its running members"
+	shareConfigured    = "a share group's subscription follows its configuration"
+	shareDiagnosed     = "discards are counted and diagnosed"
+
+	probeShareAccepted = "share accept confirmed"
+)
+
+// shareDelivery is one delivery of a record to a share session.
+type shareDelivery struct {
+	at         call.PartitionOffset
+	key        uint32 // 0: it is not ordered
+	generation model.Generation
+	delivery   uint64
+	count      uint32
+
+	lockedUntil time.Duration // at least; 0 once its consumer may have ended the lock
+	verdict     sharegroup.AckType
+	isAccepted  bool // and confirmed
+	wasUnsent   bool // a gap or a withdrawal was confirmed
+}
+
+func (d *shareDelivery) end() { d.lockedUntil = 0 }
+
+// shareChecker compares deliveries of one generation, because a seek begins another. Deliveries are numbered in the
+// order of their leases, so the checks do not depend on when responses arrive.
+type shareChecker struct {
+	group     *shareLoad
+	records   map[call.PartitionOffset][]*shareDelivery
+	order     []call.PartitionOffset // the keys of records
+	locked    []*shareDelivery
+	received  map[uint64]bool // by delivery
+	accepted  int
+	discarded uint64 // the highest count that was described
+}
+
+func newShareChecker(g *shareLoad) shareChecker {
+	return shareChecker{group: g, records: map[call.PartitionOffset][]*shareDelivery{}, received: map[uint64]bool{}}
+}
+
+// violate ignores a group that is being deleted. Its members may have created another subscription.
+func (c *shareChecker) violate(invariant, format string, args ...any) {
+	if !c.group.deleting {
+		c.group.run.World.Violate(invariant, format, args...)
+	}
+}
+
+// hideAttempts keeps the history from judging delivery counts by a limit that changes, or against a circuit breaker,
+// whose probes use no attempt.
+func (c *shareChecker) hideAttempts(pull *checker.Pull) {
+	for i := 0; i < len(pull.Messages) && (c.group.reconfigures || c.group.hasBreaker); i++ {
+		pull.Messages[i].Attempt = 0
+	}
+}
+
+// lockFrom returns until when a lock must last that began at a time or later. Clocks differ by less than a tenth.
+func lockFrom(start, lock time.Duration) time.Duration { return start + lock*9/10 }
+
+// receive checks a pull's result, and returns its records as the listener's response would list them.
+func (c *shareChecker) receive(q *call.Pull, result *call.PullResult, began time.Duration) (records []*shareDelivery) {
+	for _, acquired := range sharegroup.ByPartition(result) {
+		if !q.Scope.Has(acquired.Partition) {
+			c.violate(shareAcquiresOnly, "a pull of %v returned partition %d", q.Scope.Partitions, acquired.Partition)
+		}
+		for _, r := range acquired.Ranges {
+			records = append(records, c.recordsOf(r)...)
+		}
+	}
+	if len(records) > int(q.MaxMessages) {
+		c.violate(shareAcquiresOnly, "a pull of %d records returned %d", q.MaxMessages, len(records))
+	}
+	now := c.group.run.World.Loop.Now
+	c.locked = slices.DeleteFunc(c.locked, func(d *shareDelivery) bool { return d.lockedUntil <= now })
+	for _, d := range records {
+		d.generation, d.delivery = result.Generation, result.Delivery
+		d.lockedUntil = lockFrom(began, q.Detached.Lease)
+		c.checkHolders(d)
+		if c.records[d.at] == nil {
+			c.order = append(c.order, d.at)
+		}
+		c.records[d.at], c.locked = append(c.records[d.at], d), append(c.locked, d)
+		c.received[d.delivery] = true
+		c.checkAccepts(d.at)
+	}
+	return records
+}
+
+func (c *shareChecker) recordsOf(r call.PulledRange) (records []*shareDelivery) {
+	keyless := uint32(batch.KeyHash(nil) >> 32)
+	for _, view := range r.Batches {
+		for i, end := view.Span(r.From, r.To); i < end; i++ {
+			at := call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)}
+			d := &shareDelivery{at: at, count: r.Attempt}
+			if key, _ := view.Entry(i); c.group.kind == config.ShareKeyOrdered && key != keyless {
+				d.key = key
+			}
+			records = append(records, d)
+		}
+	}
+	if len(records) != int(r.To-r.From) { // a client would report the others as gaps
+		c.violate(shareAcquiresOnly, "the acquired offsets [%d, %d) of partition %d have %d records", r.From, r.To,
+			r.Partition, len(records))
+	}
+	return records
+}
+
+func (c *shareChecker) checkHolders(d *shareDelivery) {
+	g := c.group
+	// A held record can be settled by a native worker's late ack, by retention or compaction, or by a lower limit.
+	mayBeSettled := g.hasWorker || g.reconfigures || g.run.retains() || g.run.compaction != nil || g.run.World.Deletable > 0
+	for _, other := range c.locked {
+		if other.generation != d.generation || other.delivery > d.delivery || other.at.Partition != d.at.Partition {
+			continue
+		}
+		if other.at == d.at || (d.key != 0 && other.key == d.key && !mayBeSettled) {
+			c.violate(shareOneHolder, "delivery %d has %d@%d while delivery %d holds offset %d", d.delivery,
+				d.at.Partition, d.at.Offset, other.delivery, other.at.Offset)
+		}
+	}
+}
+
+// confirm takes a record's successful acknowledgement.
+func (c *shareChecker) confirm(d *shareDelivery, sent, lock time.Duration) {
+	switch d.verdict {
+	case sharegroup.Accept:
+		c.group.run.probe(probeShareAccepted)
+		d.isAccepted = true
+		c.accepted++
+		c.checkAccepts(d.at)
+	case sharegroup.Gap:
+		d.wasUnsent = true
+	case sharegroup.Renew:
+		if c.group.run.World.Loop.Now < d.lockedUntil { // so it is still listed in locked
+			d.lockedUntil = max(d.lockedUntil, lockFrom(sent, lock))
+		}
+	}
+}
+
+func (c *shareChecker) checkAccepts(at call.PartitionOffset) {
+	for _, a := range c.records[at] {
+		for _, b := range c.records[at] {
+			if a.isAccepted && b.generation == a.generation && b.delivery > a.delivery {
+				c.violate(shareAcceptIsFinal, "%d@%d has delivery %d after the confirmed accept of delivery %d",
+					at.Partition, at.Offset, b.delivery, a.delivery)
+			}
+		}
+	}
+}
+
+// checkDeliveryCounts requires that a count rises by at most one for each delivery that was not a gap. That includes
+// the deliveries that no share session has received. The history checks the lower bound.
+func (c *shareChecker) checkDeliveryCounts() {
+	for _, at := range c.order {
+		deliveries := c.records[at]
+		slices.SortFunc(deliveries, func(a, b *shareDelivery) int { return cmp.Compare(a.delivery, b.delivery) })
+		previous := &shareDelivery{}
+		for _, d := range deliveries {
+			most := previous.count + 1
+			if previous.wasUnsent {
+				most--
+			}
+			for number := previous.delivery + 1; number < d.delivery && most < d.count; number++ {
+				if !c.received[number] {
+					most++
+				}
+			}
+			// A seek can keep or reset the count.
+			if d.count > max(most, 1) {
+				c.violate(shareCounts, "%d@%d has count %d in delivery %d, after count %d in delivery %d (a gap: %t)",
+					at.Partition, at.Offset, d.count, d.delivery, previous.count, previous.delivery, previous.wasUnsent)
+			}
+			previous = d
+		}
+	}
+}
+
+// checkBinding compares a subscription with the configuration in the same catalog.
+func (c *shareChecker) checkBinding(b *call.ShareBinding) {
+	g, got := c.group, b.Subscription.Settings
+	if got.ShareGroup != g.ref.Group || (got.Automatic == model.On) != g.isAutomatic() {
+		c.violate(shareConfigured, "group %s is bound to %+v", g.ref.Group, got)
+	}
+	want := b.Config.Share.Settings(g.ref.Group)
+	isEqual := got.AckDeadline == want.AckDeadline && got.MaxAttempts == want.MaxAttempts &&
+		got.DeadLetterTopic == want.DeadLetterTopic
+	if g.isAutomatic() && !isEqual {
+		c.violate(shareConfigured, "the subscription has %+v, but the group has %+v", got, b.Config.Share)
+	}
+}
+
+// checkDescription takes the count of discards that was known before the request.
+func (c *shareChecker) checkDescription(d *call.GetSubscriptionResult, least uint64) {
+	if !d.Description.Health.Known() {
+		return
+	}
+	w, count, found := c.group.run.World, d.Description.Health.Discards.Count, diagnosis.Of(d)
+	isDropping := count > 0 && d.Subscription.Settings.DeadLetterTopic == ""
+	isRecent := w.Loop.Now < diagnosis.DiscardAlarm/2 && !w.UnsupportedClocks
+	switch {
+	case count < least:
+		c.violate(shareDiagnosed, "the count of discards fell from %d to %d", least, count)
+	case count > 0 && c.group.kind != config.ShareDiscards:
+		c.violate(shareDiagnosed, "a subscription that must keep its messages has dropped %d", count)
+	case found.Cause == diagnosis.Discarding && !isDropping, isDropping && isRecent && !found.Alarm:
+		c.violate(shareDiagnosed, "after %d discards, the diagnosis is %s: %s", count, found.Cause, found.Summary)
+	case count > 0:
+		w.Probe("share record discarded")
+	}
+	c.discarded = max(c.discarded, count)
+}

@@ -175,7 +175,7 @@ kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES
 
 exec-examples: build ## run the Python, Java and TypeScript examples under tapedeck-sim exec, with and without their bugs (half an hour); RUN=Java limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
-		$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestExecExamplesSweep$$/$(RUN)' . -args -full
+		$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestExec(ExamplesSweep|Protocols)$$/$(RUN)' . -args -full
 
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)

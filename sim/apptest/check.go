@@ -72,11 +72,11 @@ func (c *Cluster) readFinal(ctx context.Context, s scope) (checker.Final, error)
 	}
 	for _, subscription := range subscriptions {
 		if name := subscription.GetTopic() + "/" + subscription.GetName(); s.covers(name) {
-			cursors, _, err := c.readCursors(ctx, name)
+			state, _, err := c.readCursors(ctx, name)
 			if err != nil {
 				return final, err
 			}
-			final.Subscriptions = append(final.Subscriptions, checker.FinalSubscription{Subscription: name, Partitions: cursors})
+			final.Subscriptions = append(final.Subscriptions, state)
 		}
 	}
 	topics, err := c.admin.ListTopics(ctx)
@@ -104,18 +104,19 @@ func drained(log checker.FinalLog, subscriptions []checker.FinalSubscription) bo
 	})
 }
 
-func (c *Cluster) readCursors(ctx context.Context, name string) (cursors []checker.Cursor, lag uint64, err error) {
+func (c *Cluster) readCursors(ctx context.Context, name string) (s checker.FinalSubscription, lag uint64, err error) {
 	info, err := c.admin.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: name})
+	s = checker.FinalSubscription{Subscription: name, Discarded: info.GetDiscarded()}
 	for _, p := range info.GetPartitions() {
 		// A partition at a delivery limit reports that as an error, with a valid cursor.
 		if e := p.GetError(); e != nil && model.Code(e.GetCode()) != model.ResourceExhausted {
-			return nil, 0, fmt.Errorf("partition %d: %s", p.GetPartition(), p.GetError().GetMessage())
+			return s, 0, fmt.Errorf("partition %d: %s", p.GetPartition(), p.GetError().GetMessage())
 		}
 		lag += p.GetLag()
-		cursors = append(cursors,
+		s.Partitions = append(s.Partitions,
 			checker.Cursor{Partition: model.Partition(p.GetPartition()), Offset: model.Offset(p.GetCursor())})
 	}
-	return cursors, lag, err
+	return s, lag, err
 }
 
 func (c *Cluster) readLog(ctx context.Context, topic string, partition uint32) (checker.FinalLog, error) {

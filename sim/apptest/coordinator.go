@@ -46,7 +46,7 @@ func (c *Cluster) announceJoin(host string, request call.Client) {
 	case *call.JoinGroup:
 		group = q.Group
 	case *call.ConsumerHeartbeat:
-		if q.HasOwned { // it joins, or confirms a change of its partitions
+		if q.HasOwned || (q.Share && q.HasTopics) { // it joins, or confirms a change of its partitions
 			group = q.Group
 		}
 	}

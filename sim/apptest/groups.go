@@ -18,8 +18,8 @@ import (
 // consumerProtocol is the protocol type of groups that read topics. Kafka Connect, for one, has another.
 const consumerProtocol = "consumer"
 
-// AwaitCommitted waits until a Kafka consumer group has committed all messages of a topic.
-// The group need not exist yet.
+// AwaitCommitted waits until a Kafka consumer group has committed all messages of a topic, or a share group has
+// acknowledged them. The group need not exist yet.
 func (c *Cluster) AwaitCommitted(group, topic string) {
 	c.t.Helper()
 	action := fmt.Sprintf("wait for group %s on %s", group, topic)
@@ -50,6 +50,9 @@ func (c *Cluster) groupLag(ctx context.Context, group, topic string) (lag uint64
 	if groupErr != nil {
 		// Not wrapped, because await gives up on NOT_FOUND, and the group's first member may still be joining.
 		return 0, fmt.Errorf("read the group: %s", groupErr.Error())
+	}
+	if description.GetGroup().GetProtocolType() == shareProtocol {
+		return c.shareGroupLag(ctx, group, topic)
 	}
 	committed := map[uint32]uint64{}
 	for _, p := range description.GetPartitions() {
@@ -93,7 +96,7 @@ func (r *recorder) observeJoin(host string, join *call.JoinGroup) {
 
 // observeHeartbeat is observeJoin for the consumer protocol. It requires r.mu.
 func (r *recorder) observeHeartbeat(host string, heartbeat *call.ConsumerHeartbeat) {
-	if heartbeat.Leaves() || !heartbeat.HasTopics && !heartbeat.HasPattern {
+	if heartbeat.Share || heartbeat.Leaves() || !heartbeat.HasTopics && !heartbeat.HasPattern {
 		return
 	}
 	member := groupMember{heartbeat.Group, host}

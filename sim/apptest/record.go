@@ -41,6 +41,7 @@ type recorder struct {
 	changed      map[string]string           // the subscriptions whose changes the history lacks, with the reason
 	removedNodes map[string]bool
 	groupMembers map[groupMember]groupSubscription
+	shared       map[string]model.Subscription // those of share groups, as first seen
 
 	shortestExtension map[string]time.Duration // of the leases of a subscription, if a client has chosen any
 	extenders         map[member]bool          // the members that have chosen one
@@ -63,7 +64,7 @@ func newRecorder(random *rand.Rand) *recorder {
 		consumers: map[consumer]checker.ClientID{}, served: map[member]checker.ClientID{},
 		changed: map[string]string{}, removedNodes: map[string]bool{},
 		groupMembers: map[groupMember]groupSubscription{}, shortestExtension: map[string]time.Duration{},
-		extenders: map[member]bool{},
+		extenders: map[member]bool{}, shared: map[string]model.Subscription{},
 	}
 	r.calls = history.NewExternal(r.decode)
 	return r
@@ -136,6 +137,7 @@ func (r *recorder) record(via route, request call.Client, handle func() (call.Cl
 	}
 	if outcome, _ := checker.OutcomeOf(err); outcome != checker.OutcomeRefused {
 		r.observe(via.client, p.client, request)
+		r.observeShareGroup(request, result)
 	}
 	x.group = r.groupOf(via.client, request)
 	x.responseLost = r.losesResponse(via.client, request)

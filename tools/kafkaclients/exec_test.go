@@ -76,6 +76,38 @@ func TestIntegrationExecExamples(t *testing.T) {
 	running.Wait()
 }
 
+// protocolServices are the billing service with Kafka 4's protocols, and how a story shows an ack of each.
+var protocolServices = []struct{ protocol, acked string }{{"share", "acked by app1"}, {"consumer", "committed by app1"}}
+
+// TestExecProtocols kills each of protocolServices right after an ack, and runs the correct ones under all faults.
+func TestExecProtocols(t *testing.T) {
+	if !*full {
+		t.Skip("takes minutes: run make exec-examples")
+	}
+	for _, service := range protocolServices {
+		command := "sh testdata/run.sh python billing/protocols.py " + service.protocol
+		kill := func(t *testing.T, bug string, exit int) string {
+			dir := t.TempDir()
+			plan := filepath.Join(dir, "kill.faults")
+			check(t, os.WriteFile(plan, []byte("test exec\nseed 1\nfault \"crash after ack\" for=1h\n"), 0o600))
+			flags := []string{"--replay", plan, "--out", dir, "--timeout", "3m"}
+			return execBilling(t, command+" "+bug, flags, []string{"--payments=8", "--no-heal"}, exit)
+		}
+		t.Run(service.protocol+"/none", func(t *testing.T) {
+			contains(t, kill(t, "none", 0), "crash after ack: app1 is killed", "broker: durable ok")
+		})
+		t.Run(service.protocol+"/early-commit", func(t *testing.T) {
+			contains(t, kill(t, "early-commit", exitSafetyBroken), "was charged 0 times", service.acked, earlyCommitCause)
+		})
+		t.Run(service.protocol+"/sweep", func(t *testing.T) {
+			flags := []string{"--seeds", "1.." + strconv.Itoa(exampleClusters), "--workers", strconv.Itoa(exampleClusters)}
+			report := execBilling(t, command+" none", flags, nil, 0)
+			t.Log(report)
+			contains(t, report, "0 failed: passed")
+		})
+	}
+}
+
 // TestExecExamplesSweep runs the example services under the default faults. Five seeds must find each planted bug,
 // and the correct services must pass thirty.
 func TestExecExamplesSweep(t *testing.T) {

@@ -36,7 +36,8 @@ func (g *shareLoad) deleteUnderFaults(then func()) {
 // deleteShareGroup deletes the group of a drained run.
 func (r *Runner) deleteShareGroup() string {
 	g := r.share
-	if g == nil || g.sub == nil || g.deleting {
+	mayBeRestored := r.World.Opts.Objects.Disaster > 0 // the drill expects the subscription
+	if g == nil || g.sub == nil || g.deleting || mayBeRestored {
 		return ""
 	}
 	g.deleting = true

@@ -51,4 +51,5 @@ def main(bug: str) -> None:
         consumer.store_offsets(message=message)
 
 
-main(sys.argv[1] if len(sys.argv) > 1 else "none")
+if __name__ == "__main__":
+    main(sys.argv[1] if len(sys.argv) > 1 else "none")

@@ -61,6 +61,7 @@ func drawSharePlan(s *random.Stream, kind int) sharePlan {
 		reconfigures: s.IntN(3) == 0, seeks: s.IntN(5) == 0}
 	p.hasDeadLetters = kind == config.ShareDeadLetters || (!p.isAutomatic() && s.IntN(3) > 0)
 	p.hasBreaker = !p.isAutomatic() && s.IntN(4) == 0
+	p.hasWorker = p.hasWorker && !p.reconfigures && !p.hasBreaker // see hideAttempts
 	if p.reconfigures {
 		p.attempts = leastAttempts // the history has one limit, which must hold for every message that is given up
 	}

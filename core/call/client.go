@@ -164,6 +164,8 @@ type (
 		Declined bool
 		// Continuations is set in ordered mode, from cluster version 6 on.
 		Continuations []Continuation
+		// WaitLimit is as in Granted, for a caller that waits in several pulls.
+		WaitLimit time.Duration
 	}
 	// PulledRange is what one partition gave.
 	PulledRange struct {

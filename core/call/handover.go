@@ -100,9 +100,11 @@ func deliverFields() tagged.Fields[any] {
 func grantedFields() tagged.Fields[any] {
 	withheld := from(func(m *Granted) *bool { return &m.Withheld })
 	idle := from(func(m *Granted) **IdleGrant { return &m.Idle })
+	waitLimit := from(func(m *Granted) *time.Duration { return &m.WaitLimit })
 	return tagged.Of(
 		tagged.Value(1, "flow control per partition", compat.V5, withheld, (*wire.Codec).Bool),
-		tagged.Value(2, incrementalGrant, compat.V6, idle, codeIdleGrant))
+		tagged.Value(2, incrementalGrant, compat.V6, idle, codeIdleGrant),
+		tagged.Value(3, shareGroups, compat.V6, waitLimit, (*wire.Codec).Duration))
 }
 
 // Kind implements Request.

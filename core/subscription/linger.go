@@ -39,6 +39,9 @@ func (m *Machine) linger(
 	if w.until == 0 {
 		w.until, w.session = now.Add(min(patience, session/3, maxLinger)), mb.joined
 	}
+	if resp.WaitLimit > 0 && req.Wait > 0 {
+		w.until = min(w.until, now.Add(resp.WaitLimit))
+	}
 	m.enqueue(h, w, ls)
 	return true
 }

@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -71,6 +72,32 @@ func (c *competing) yieldsToSuspect(req *call.Grant, b *backlog, mb memberBacklo
 		c.suspectFirst = min(c.suspectFirst, now.Add(reservationTimeout))
 	}
 	return false
+}
+
+// minWaitLimit keeps a consumer from polling faster than its acks can take effect.
+const minWaitLimit = 5 * time.Millisecond
+
+// waitLimit returns call.Granted.WaitLimit. franz-go sends its acks only after its current fetch, and librdkafka asks
+// one node at a time. The limit grows with the time since the member's last delivery, so polls get rarer.
+func (d *sharedDelivery) waitLimit(req *call.Grant, session uint64, b *backlog, t *terms, now model.Mono,
+) time.Duration {
+	deliveredAt := d.worker(req.Member).deliveredAt
+	limit := max(minWaitLimit, now.Sub(deliveredAt)/2)
+	if req.Scope == nil || deliveredAt == 0 || limit >= maxLinger {
+		return 0
+	}
+	if b.isolates(session) {
+		return limit
+	}
+	holds := b.member(session).leased > 0
+	for i := range d.st.partitions {
+		p := model.Partition(i)
+		mayAwaitAck := holds && b.partitions[i].takers != nil // a message waits for its key
+		if mayAwaitAck || (!req.Scope.Has(p) && d.known(b, p, t) > 0) {
+			return limit
+		}
+	}
+	return 0
 }
 
 // stalledScopes are the scopes whose first queued pull must go on waiting.

@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -74,6 +76,22 @@ type Rates struct {
 // Of diagnoses a subscription.
 func Of(r *call.GetSubscriptionResult) Diagnosis {
 	s := newSubject(r)
+	d := s.diagnose()
+	if concernsHandlers := d.Cause != OK && d.Cause != Paused && d.Cause != Blocked; concernsHandlers && s.locksExpire() {
+		d.Advice = strings.TrimSpace("Locks expire before the share consumers acknowledge their records. " +
+			"Lower max.poll.records, or raise --ack-deadline above the time that one poll's records take. " + d.Advice)
+	}
+	return d
+}
+
+// locksExpire reports whether share consumers are too slow for their locks, which unlike our clients they do not
+// extend by themselves.
+func (s *subject) locksExpire() bool {
+	timedOut := func(p call.SubscriptionPartition) bool { return p.Health.Failed.Cause == "timed-out" }
+	return s.settings.ShareGroup != "" && !s.isUnattended() && slices.ContainsFunc(s.Partitions, timedOut)
+}
+
+func (s *subject) diagnose() Diagnosis {
 	if s.health.Pause.Paused {
 		return s.paused()
 	}

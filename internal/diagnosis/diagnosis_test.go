@@ -79,6 +79,11 @@ func TestCauses(t *testing.T) {
 			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.Automatic = 5, model.On
 			s.Description.Health.Discards = call.Discards{Count: 2, LastAgo: time.Minute}
 		}, Discarding, true, "was dropped 60s ago"},
+		"share consumer that outlasts its locks": {func(s *sample) {
+			s.Subscription.Settings.ShareGroup = "mail"
+			s.fails(1, time.Minute, "")
+			s.p.Health.Failed.Cause = "timed-out"
+		}, Retrying, false, "Lower max.poll.records"},
 		"spent budget": {func(s *sample) {
 			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.DeadLetterTopic = 5, "dead"
 			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Hour}

@@ -88,7 +88,7 @@ func (r *round) onDelivered(_ model.NodeID, resp call.Response, err *model.Error
 	}
 	out := &call.PullResult{Member: r.granted.Member, Generation: d.Generation, Delivery: d.Delivery,
 		Ranges: ranges, Skipped: r.skipped, Nearer: r.nextNode(), RackBytes: r.router.bytes,
-		Continuations: d.Continuations}
+		Continuations: d.Continuations, WaitLimit: r.granted.WaitLimit}
 	if len(ranges) == 0 && len(r.ranges) > 0 {
 		r.Probe.Hit(probe.PullOvertaken)
 		if r.retryOvertaken() {

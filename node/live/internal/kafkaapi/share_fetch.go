@@ -249,7 +249,7 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 		return false
 	}
 	var result *call.PullResult
-	deadline := f.deadline
+	began, deadline := time.Now(), f.deadline
 	if f.hasRecords {
 		deadline = time.Time{}
 	}
@@ -258,6 +258,9 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 		result, err = submit[*call.PullResult](f.calls, f.request, new(*pull), pull.Wait)
 		return err
 	})
+	if err == nil && result.WaitLimit > 0 && began.Add(result.WaitLimit).Before(f.deadline) {
+		f.deadline = began.Add(result.WaitLimit)
+	}
 	if err == nil && len(result.Ranges) > 0 {
 		err = f.acquire(s, pull, result)
 	}

@@ -3,14 +3,19 @@ package kafkaapi
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/internal/sharegroup"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 )
+
+// keepAliveTimeout bounds how long an unavailable subscription delays a heartbeat.
+const keepAliveTimeout = 500 * time.Millisecond
 
 // The heartbeat is advertised one cluster version earlier, like on a Kafka that has share groups turned off. librdkafka
 // would otherwise wait for ever for a coordinator that has the request.
@@ -34,7 +39,7 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 		return
 	}
 	topics := r.encodeAssignment(assigned.Partitions).Topics
-	if refusal := r.bindTopics(c, topics); refusal != nil {
+	if refusal := r.visitTopics(c, topics); refusal != nil {
 		leave := *c
 		leave.Generation, leave.HasTopics, leave.Topics = call.LeaveEpoch, false, nil
 		_, _ = submit[*call.ConsumerAssignment](r.ctx, r, &leave, 0) // otherwise its session ends
@@ -50,20 +55,25 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 	}
 }
 
-// bindTopics returns why a member can never consume one of the topics that it names. A fetch would find that too, but
-// only the message of a heartbeat's error reaches the user. The fetch deals with any other failure.
-func (r *request) bindTopics(c *call.ConsumerHeartbeat, assigned []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic,
+// visitTopics tells the subscriptions that a member is alive. If the heartbeat names the topics, it binds them instead,
+// and returns why the member can never consume one. A fetch would find that too, but only the message of a heartbeat's
+// error reaches the user. The fetch deals with any other failure.
+func (r *request) visitTopics(c *call.ConsumerHeartbeat, assigned []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic,
 ) *kafka.Error {
-	if !c.HasTopics {
-		return nil
+	timeout := keepAliveTimeout
+	if c.HasTopics {
+		timeout = shareCallTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.checkedAs(kmsg.ShareFetch).ctx, shareCallTimeout)
+	ctx, cancel := context.WithTimeout(r.checkedAs(kmsg.ShareFetch).ctx, timeout)
 	defer cancel()
 	topics := r.resolveTopics(len(assigned), true, func(i int) (string, uuid) { return "", assigned[i].TopicID })
 	refusals := make([]*kafka.Error, len(topics))
 	parallel(len(topics), func(i int) {
-		_, err := r.bind(ctx, c.Group, topics[i])
-		if err != nil && isUnusable(err) {
+		if !c.HasTopics {
+			_, _ = submit[call.ClientResult](ctx, r, sharegroup.KeepAlive(c.Group, c.Member, topics[i].name), 0)
+			return
+		}
+		if _, err := r.bind(ctx, c.Group, topics[i]); err != nil && isUnusable(err) {
 			refusals[i] = &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -56,7 +57,12 @@ func (m *shareMember) request(waitMillis int32) *kmsg.ShareFetchRequest {
 // acquire formats the records as value#delivery. It fails if the acquired offsets are not those of the records.
 func (m *shareMember) acquire(waitMillis int32) string {
 	m.t.Helper()
-	return m.format(call[*kmsg.ShareFetchResponse](m.conn, m.request(waitMillis)))
+	for began := time.Now(); ; { // a response can be empty before the wait ends
+		records := m.format(call[*kmsg.ShareFetchResponse](m.conn, m.request(waitMillis)))
+		if records != "" || waitMillis != longWait || time.Since(began) > longWait*time.Millisecond {
+			return records
+		}
+	}
 }
 
 func (m *shareMember) format(resp *kmsg.ShareFetchResponse) string {
@@ -264,4 +270,41 @@ func TestShareOffsetsAreTheCursors(t *testing.T) {
 		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "t"}}}
 	equal(t, "the deletion", call[*kmsg.DeleteShareGroupOffsetsResponse](c.conn, remove).Topics[0].ErrorCode, 0)
 	equal(t, "the topics after it", len(describe()), 0)
+}
+
+// franz-go sends its next fetch before its acknowledgements, and librdkafka asks the nodes in turn.
+func TestAFetchDoesNotWaitLongForItsOwnMember(t *testing.T) {
+	c := start(t, 1)
+	must(c.native.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{Topic: "t", Name: "g",
+		Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: true}))
+	record := kmsg.Record{Key: []byte("k"), Value: []byte("v")}
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Batch(kmsg.RecordBatch{ProducerID: -1}, nil,
+		slices.Repeat([]kmsg.Record{record}, 50)...)), 0, 0)
+	a := c.shareMember("a", 0)
+	// A machine that stalls for seconds gets a full wait, so one early response in many is enough.
+	for offset := range int64(50) {
+		equal(t, "the key's next record", a.acquire(longWait), "v#1")
+		const waitMillis = 1500
+		began := time.Now()
+		equal(t, "a fetch behind the key", a.acquire(waitMillis), "")
+		if time.Since(began) < waitMillis*time.Millisecond {
+			return
+		}
+		a.acknowledge(offset, accept)
+	}
+	t.Error("every fetch has used its whole wait")
+}
+
+func TestAHeartbeatKeepsAConsumerInItsSubscription(t *testing.T) {
+	c := start(t, 1)
+	beat := kafkatest.ShareJoin("g", "a", "t")
+	beat.MemberEpoch = call[*kmsg.ShareGroupHeartbeatResponse](c.conn, beat).MemberEpoch
+	beat.SubscribedTopicNames = nil
+	c.shareMember("a", 0).acquire(0)
+	fetched := c.shareSubscription().GetMembers()[0].GetLastSeen().AsTime()
+	eventually(t, "the member is seen without a fetch", func() bool {
+		call[*kmsg.ShareGroupHeartbeatResponse](c.conn, beat)
+		members := c.shareSubscription().GetMembers()
+		return len(members) == 1 && members[0].GetLastSeen().AsTime().Sub(fetched) > 200*time.Millisecond
+	})
 }

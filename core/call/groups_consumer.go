@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -80,9 +81,9 @@ type ConsumerHeartbeat struct {
 	Owned                           []PartitionID
 
 	// The gateway sets these.
-	Viewer     string // the principal whose permissions limit what Pattern matches; empty: no limit
-	MapVersion uint64 // of a fresh catalog, in a join
-	Revision   uint64 // see ConsumerAssignment.Confirm
+	Viewer     auth.Viewer // limits what Pattern matches
+	MapVersion uint64      // of a fresh catalog, in a join
+	Revision   uint64      // see ConsumerAssignment.Confirm
 	GroupCharge
 }
 
@@ -104,7 +105,7 @@ func (m *ConsumerHeartbeat) Code(c *wire.Codec) {
 	wire.Slice(c, &m.Topics, wire.String[string])
 	wire.String(c, &m.Pattern)
 	wire.Slice(c, &m.Owned, CodePartitionID)
-	wire.String(c, &m.Viewer)
+	m.Viewer.Code(c)
 	wire.Uint(c, &m.MapVersion)
 	wire.Uint(c, &m.Revision)
 	wire.String(c, &m.Principal)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/assignment"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -171,7 +172,7 @@ func (m *member) update(req *call.ConsumerHeartbeat) {
 		c.subscription.Topics = slices.Compact(slices.Sorted(slices.Values(req.Topics)))
 	}
 	if req.HasPattern {
-		c.subscription.Pattern, c.subscription.Viewer = req.Pattern, ""
+		c.subscription.Pattern, c.subscription.Viewer = req.Pattern, auth.Viewer{}
 	}
 	if c.subscription.Pattern != "" {
 		c.subscription.Viewer = req.Viewer

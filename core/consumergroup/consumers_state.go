@@ -43,7 +43,8 @@ func (c *consumerState) size() int {
 		return 0
 	}
 	s := c.subscription
-	n := consumerBytes + len(c.rack) + len(s.Pattern) + len(s.Viewer) + partitionBytes*max(len(c.Target), len(c.Held))
+	n := consumerBytes + len(c.rack) + len(s.Pattern) + len(s.Viewer.Principal) + len(s.Viewer.Groups)
+	n += partitionBytes * max(len(c.Target), len(c.Held))
 	for _, name := range s.Topics {
 		n += topicBytes + len(name)
 	}

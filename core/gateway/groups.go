@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
@@ -65,9 +66,9 @@ func (g *Gateway) joinGroup(rq *request, coordinator model.GroupID, join *call.J
 
 func (g *Gateway) consumerHeartbeat(rq *request, coordinator model.GroupID, c call.ConsumerHeartbeat) {
 	c.Principal = g.groupPrincipal(rq)
-	c.Viewer, c.MapVersion, c.Revision = "", 0, 0
-	if rq.guard != nil && rq.guard.Caller.Builtin == 0 {
-		c.Viewer = rq.guard.Caller.Principal
+	c.Viewer, c.MapVersion, c.Revision = auth.Viewer{}, 0, 0
+	if rq.guard != nil {
+		c.Viewer = auth.PolicyOf(g.h.Catalog()).ViewerOf(rq.guard.Caller)
 	}
 	send := func() {
 		c.MapVersion = g.h.Catalog().Version()

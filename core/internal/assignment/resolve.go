@@ -23,9 +23,9 @@ const maxUnicodeClasses = 16
 
 // Subscription is what a member asks to read.
 type Subscription struct {
-	Topics  []string // sorted
-	Pattern string   // a regular expression that matches whole names; empty: none
-	Viewer  string   // the principal whose permissions limit what Pattern matches; empty: no limit
+	Topics  []string    // sorted
+	Pattern string      // a regular expression that matches whole names; empty: none
+	Viewer  auth.Viewer // limits what Pattern matches
 }
 
 // Equal reports whether two subscriptions are the same.
@@ -37,7 +37,7 @@ func (s Subscription) Equal(other Subscription) bool {
 func (s *Subscription) Code(c *wire.Codec) {
 	wire.Slice(c, &s.Topics, wire.String[string])
 	wire.String(c, &s.Pattern)
-	wire.String(c, &s.Viewer)
+	s.Viewer.Code(c)
 }
 
 // CheckPattern returns why a regular expression cannot be used, or nil.
@@ -165,9 +165,9 @@ func (r *Resolver) topicsOf(catalog model.Catalog, s Subscription) (topics []*mo
 		}
 	}
 	if s.Pattern != "" {
-		rules := auth.PolicyOf(catalog).RulesOf(auth.Caller{Principal: s.Viewer})
+		rules := auth.PolicyOf(catalog).RulesOfViewer(s.Viewer)
 		for _, id := range r.patterns[s.Pattern].topics {
-			if t, exists := catalog.TopicByID(id); exists && (s.Viewer == "" || rules.ShowTopic(t.Name)) {
+			if t, exists := catalog.TopicByID(id); exists && rules.ShowTopic(t.Name) {
 				topics = append(topics, t)
 			}
 		}

@@ -21,6 +21,13 @@ const ReasonWrongCluster = string(model.ReasonWrongCluster)
 // empty before the first call, and while only nodes of release 40f2275 have responded.
 func (c *Client) ClusterID() string { return c.nodes.cluster.ID() }
 
+// GetClusterIdentity returns only the IDs of the cluster and its nodes. Unlike GetCluster, it needs no permission.
+func (c *Client) GetClusterIdentity(ctx context.Context) (*tapedeckv1.GetClusterResponse, error) {
+	return query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.GetClusterResponse, error) {
+		return n.admin.GetCluster(ctx, &tapedeckv1.GetClusterRequest{IdentityOnly: true})
+	})
+}
+
 // GetClusterFrom returns the named node's view of the cluster. Another node relays
 // the request, so the named node need not be reachable from the client. The call is
 // not retried. Nodes of release 40f2275 cannot relay; the error code is then Unimplemented.

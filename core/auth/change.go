@@ -13,9 +13,9 @@ import (
 // Limits of a policy.
 const (
 	maxTokens           = 10_000
-	maxRules            = 20_000
+	MaxRules            = 20_000
 	maxPrincipalRules   = 256 // each request scans them
-	maxQuotas           = 10_000
+	MaxQuotas           = 10_000
 	maxDescriptionBytes = 256
 )
 
@@ -123,8 +123,8 @@ func (p *Policy) apply(c *Change) *model.Error {
 			p.Quotas = without(p.Quotas, i)
 		case c.Op == DeleteQuota:
 			return model.Errorf(model.NotFound, "principal %q has no quota", c.Quota.Principal)
-		case len(p.Quotas) >= maxQuotas:
-			return limitReached(maxQuotas, "quotas; use a default quota")
+		case len(p.Quotas) >= MaxQuotas:
+			return limitReached(MaxQuotas, "quotas; use a default quota")
 		}
 		if c.Op == SetQuota {
 			p.Quotas = with(p.Quotas, i, c.Quota)
@@ -154,8 +154,8 @@ func (p *Policy) createToken(t Token) *model.Error {
 func (p *Policy) grant(r Rule) *model.Error {
 	switch i, ok := slices.BinarySearchFunc(p.Rules, r, compareRules); {
 	case ok:
-	case len(p.Rules) >= maxRules:
-		return limitReached(maxRules, "rules; use prefixes")
+	case len(p.Rules) >= MaxRules:
+		return limitReached(MaxRules, "rules; use prefixes")
 	case len(p.grantedTo(r.Principal)) >= maxPrincipalRules:
 		return limitReached(maxPrincipalRules, "rules for one principal; use prefixes")
 	default:

@@ -9,6 +9,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// The most that a cluster can hold, for a client that checks its requests before it sends the first.
+const (
+	MaxTopics            = maxTopics
+	MaxAllPartitions     = maxAllPartitions
+	MaxSubscriptions     = maxSubscriptions
+	MaxPushSubscriptions = maxPushSubscriptions
+)
+
 // Validate returns the error that the metadata group gives a request in any state, or nil.
 // A client can use it to check several requests before it sends the first.
 func Validate(req call.Request) *model.Error { return validate(req) }

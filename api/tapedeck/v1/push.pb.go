@@ -337,9 +337,14 @@ type PushSettings struct {
 	Format      PushFormat `protobuf:"varint,2,opt,name=format,proto3,enum=tapedeck.v1.PushFormat" json:"format,omitempty"`
 	Signed      bool       `protobuf:"varint,3,opt,name=signed,proto3" json:"signed,omitempty"`
 	Concurrency uint32     `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
-	// The principal that set the URL. Delivery needs its consume permission and uses its quota.
-	// Empty if the URL was set with an admin token file or without authentication.
-	Principal     string `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
+	// The principal that set the URL, or its OIDC group if only that may consume. Delivery needs its consume
+	// permission and uses its quota. Empty if the URL was set with an admin token file or without authentication.
+	Principal string `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
+	// For a comparison with a known secret: the SHA-256 of the subscription's ID in decimal, a space and the
+	// signing secret. Empty without a secret, after a restore, and unless the caller may manage the subscription.
+	SigningSecretDigest []byte `protobuf:"bytes,6,opt,name=signing_secret_digest,json=signingSecretDigest,proto3" json:"signing_secret_digest,omitempty"`
+	// The settings come from a backup, so nothing is posted until the URL is set again. Unset before release 0.6.0.
+	Restored      *bool `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +412,20 @@ func (x *PushSettings) GetPrincipal() string {
 		return x.Principal
 	}
 	return ""
+}
+
+func (x *PushSettings) GetSigningSecretDigest() []byte {
+	if x != nil {
+		return x.SigningSecretDigest
+	}
+	return nil
+}
+
+func (x *PushSettings) GetRestored() bool {
+	if x != nil && x.Restored != nil {
+		return *x.Restored
+	}
+	return false
 }
 
 // PushStatus describes the worker that posts a subscription's messages. A failover or a change
@@ -607,13 +626,16 @@ const file_tapedeck_v1_push_proto_rawDesc = "" +
 	"event_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8b\x02\n" +
 	"\fPushSettings\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12/\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x17.tapedeck.v1.PushFormatR\x06format\x12\x16\n" +
 	"\x06signed\x18\x03 \x01(\bR\x06signed\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12\x1c\n" +
-	"\tprincipal\x18\x05 \x01(\tR\tprincipal\"\x8e\x03\n" +
+	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x122\n" +
+	"\x15signing_secret_digest\x18\x06 \x01(\fR\x13signingSecretDigest\x12\x1f\n" +
+	"\brestored\x18\a \x01(\bH\x00R\brestored\x88\x01\x01B\v\n" +
+	"\t_restored\"\x8e\x03\n" +
 	"\n" +
 	"PushStatus\x12,\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x16.tapedeck.v1.PushStateR\x05state\x12\x16\n" +
@@ -692,6 +714,7 @@ func file_tapedeck_v1_push_proto_init() {
 		return
 	}
 	file_tapedeck_v1_push_proto_msgTypes[0].OneofWrappers = []any{}
+	file_tapedeck_v1_push_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -8,5 +8,5 @@
 // Each kind of resource has a table of fields, which drives the parser, the comparison, [Dump] and [Schema].
 // A new setting needs a row there, and a line in each of that file's conversions from and to the API.
 //
-// Errors and changes never quote a push secret, or the user and query of a push URL.
+// Errors and changes never quote a push secret, or more of a push URL than its scheme, host and port.
 package apply

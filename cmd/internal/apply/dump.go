@@ -11,7 +11,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -26,12 +25,8 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	}
 	for _, ref := range sortedKeys(s.subscriptions) {
 		sub := s.subscriptions[ref]
-		pushNotes, err := s.referToFiles(ctx, cl, &sub)
-		if err != nil {
-			return nil, nil, err
-		}
+		notes = append(notes, s.referToFiles(&sub)...)
 		s.subscriptions[ref] = sub
-		notes = append(notes, pushNotes...)
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	addSection(root, &topics, sortedValues(s.topics))
@@ -70,34 +65,23 @@ func encode(root *yaml.Node, asJSON bool) ([]byte, error) {
 }
 
 // referToFiles replaces a subscription's credentials, and a URL that is known only in part, by file names.
-func (s *state) referToFiles(ctx context.Context, cl *client.Client, sub *subscription) (notes []string, _ error) {
+func (s *state) referToFiles(sub *subscription) (notes []string) {
 	if sub.Push.URL == "" {
-		return nil, nil
+		return nil
 	}
 	base := path.Join("secrets", sub.ref)
 	if sub.signed {
 		sub.secretFile = base + ".secret"
 		notes = append(notes, fmt.Sprintf("save the push secret of %s in %s", sub.ref, sub.secretFile))
 	}
-	isPartial := !s.may(auth.Manage, sub.ref)
-	if !isPartial && sub.mayBeRestored() {
-		described, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: sub.ref})
-		if err != nil {
-			return nil, fmt.Errorf("describe subscription %s: %w", sub.ref, err)
-		}
-		status := described.GetPushStatus()
-		isPartial = strings.HasPrefix(status.GetReason(), "restored") // the API has no field for it
-		if status.GetState() == tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED {
-			notes = append(notes, fmt.Sprintf("the push state of %s is unknown; after a restore, its URL lacks the path",
-				sub.ref))
-		}
-	}
+	mayBeRestored := sub.Push.Restored || sub.isPushUncertain()
+	isPartial := mayBeRestored || !s.may(auth.Manage, sub.ref)
 	if url := string(sub.Push.URL); isPartial || redactURL(url) != url {
 		sub.Push.URL = ""
 		sub.urlFile = base + ".url"
 		notes = append(notes, fmt.Sprintf("save the push URL of %s in %s", sub.ref, sub.urlFile))
 	}
-	return notes, nil
+	return notes
 }
 
 func sortedValues[R any](m map[string]R) (values []R) {

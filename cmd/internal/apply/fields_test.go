@@ -21,13 +21,16 @@ var notFields = map[string]string{
 	"time":         "a value of from",
 	"policy":       "cleanup",
 	"push":         "its parts are fields",
-	"push.signed":  "follows from push-secret-file",
+
+	"push.signed":                "follows from push-secret-file",
+	"push.signing_secret_digest": "follows from push-secret-file",
 
 	"topic_id":                "the cluster sets it",
 	"subscription_id":         "the cluster sets it",
 	"create_time":             "the cluster sets it",
 	"extended_retention_time": "the cluster sets it",
 	"deleted_topic":           "the cluster sets it",
+	"push.restored":           "the cluster sets it",
 	"push.principal":          "the cluster sets it",
 
 	"labels":                "only the Pub/Sub API sets it",

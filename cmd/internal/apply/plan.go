@@ -107,8 +107,8 @@ type planner struct {
 	found problems
 }
 
-// NewPlan compares the files with the cluster, without changing a setting. Its error lists the reasons why the
-// cluster cannot be made to match.
+// NewPlan compares the files with the cluster, and only reads. Its error lists the reasons why the cluster cannot be
+// made to match.
 func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) (*Plan, error) {
 	have, err := readState(ctx, cl)
 	if err != nil {
@@ -117,18 +117,17 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) 
 	p := &planner{files: files, have: have, prune: prune}
 	p.planTopics()
 	p.planPolicy()
-	if err := p.planSubscriptions(ctx, cl); err != nil {
-		return nil, err
-	}
+	p.planSubscriptions()
+	slices.SortFunc(p.Changes, func(a, b *Change) int {
+		return cmp.Or(compareStages(a.stage, b.stage), cmp.Compare(a.Name, b.Name))
+	})
+	p.checkLimits()
 	if err := p.checkCluster(ctx, cl); err != nil {
 		return nil, err
 	}
 	if len(p.found) > 0 {
 		return nil, append(p.found, p.denied...).err()
 	}
-	slices.SortFunc(p.Changes, func(a, b *Change) int {
-		return cmp.Or(compareStages(a.stage, b.stage), cmp.Compare(a.Name, b.Name))
-	})
 	return &p.Plan, nil
 }
 

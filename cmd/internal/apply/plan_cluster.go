@@ -14,12 +14,17 @@ import (
 	"github.com/tapedeck/tapedeck/internal/egress"
 )
 
-// checkCluster checks the changes against the cluster's version, nodes and push allowlist, if the caller may see them.
+// checkCluster checks the changes against the cluster's nodes, and for a monitor its version and push allowlist.
 func (p *planner) checkCluster(ctx context.Context, cl *client.Client) error {
-	if len(p.Changes) == 0 || !p.have.may(auth.Monitor, "") {
+	if len(p.Changes) == 0 {
 		return nil
 	}
-	cluster, err := cl.GetCluster(ctx)
+	isMonitor := p.have.may(auth.Monitor, "")
+	describe := cl.GetClusterIdentity
+	if isMonitor {
+		describe = cl.GetCluster
+	}
+	cluster, err := describe(ctx)
 	if err != nil {
 		return fmt.Errorf("describe the cluster: %w", err)
 	}
@@ -28,7 +33,7 @@ func (p *planner) checkCluster(ctx context.Context, cl *client.Client) error {
 		if c.definition == nil {
 			continue
 		}
-		if feature := call.FeatureOf(c.definition); feature.Since > version {
+		if feature := call.FeatureOf(c.definition); isMonitor && feature.Since > version {
 			p.found.addf(c.at, "%s needs cluster version %d, but the cluster is at version %d", feature.Name,
 				feature.Since, version)
 		}
@@ -38,7 +43,7 @@ func (p *planner) checkCluster(ctx context.Context, cl *client.Client) error {
 				p.checkReplicas(c, r.Settings.Replicas, cluster)
 			}
 		case *call.CreateSubscription:
-			if r.Settings.Push.URL != "" && c.changes("push-url") {
+			if isMonitor && r.Settings.Push.URL != "" && c.changes("push-url") {
 				p.checkEndpoint(c, r, cluster)
 			}
 		}

@@ -5,19 +5,13 @@ import (
 	"fmt"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-func (p *planner) planSubscriptions(ctx context.Context, cl *client.Client) error {
+func (p *planner) planSubscriptions() {
 	graph := p.checkReferences()
-	hiddenDiffers, err := p.compareHiddenPush(ctx, cl)
-	if err != nil {
-		return err
-	}
 	for ref, want := range p.files.subscriptions {
 		have, exists := p.have.subscriptions[ref]
 		c := &Change{Kind: subscriptions.noun, Name: ref, at: want.at, stage: graph.stage(want.spec.topic(), false)}
@@ -25,7 +19,7 @@ func (p *planner) planSubscriptions(ctx context.Context, cl *client.Client) erro
 		case p.have.orphans[ref]:
 			p.found.addf(want.at, "subscription %s belongs to a deleted topic; delete it first", ref)
 		case exists:
-			p.updateSubscription(c, &have, want, hiddenDiffers[ref])
+			p.updateSubscription(c, &have, want)
 		case p.have.permissions.ShowSubscription(ref):
 			p.createSubscription(c, &want.spec)
 		default: // it may exist
@@ -37,7 +31,6 @@ func (p *planner) planSubscriptions(ctx context.Context, cl *client.Client) erro
 			p.deleteSubscription(ref, graph.stage(have.topic(), true))
 		}
 	}
-	return nil
 }
 
 func (p *planner) prunesSubscription(ref string) bool {
@@ -92,45 +85,19 @@ func (p *planner) checkTopicExists(at source, name string) {
 	}
 }
 
-// compareHiddenPush returns the subscriptions whose push settings look like those in the files, and are not.
-func (p *planner) compareHiddenPush(ctx context.Context, cl *client.Client) (map[string]bool, error) {
-	refs := sortedKeys(p.files.subscriptions)
-	differs := make([]bool, len(refs))
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentRequests)
-	for i, ref := range refs {
-		want := p.files.subscriptions[ref]
-		have, exists := p.have.subscriptions[ref]
-		if !exists || have.Push.URL == "" || want.spec.Push.URL == "" {
-			continue
-		}
-		// Without manage, the URL is hidden too.
-		isHidden := !p.have.may(auth.Manage, ref) || (want.spec.pushUpdate(&have) == nil && have.hasHiddenPush())
-		if !isHidden {
-			continue
-		}
-		if lacks := p.lacksForCreation(&have); len(lacks) > 0 {
-			p.found.addf(want.at, "comparing the push settings of %s needs the %s permission on %q", ref,
-				lacks[0].Permission, lacks[0].Resource)
-			continue
-		}
-		group.Go(func() (err error) {
-			if differs[i], err = have.hiddenPushDiffers(ctx, cl, want.spec.Push.Secret); err != nil {
-				return fmt.Errorf("%s: compare the push settings of %s: %w", want.at, ref, err)
-			}
-			return nil
-		})
+// canComparePush records a mistake unless the cluster has shown enough of a subscription's push settings.
+func (p *planner) canComparePush(have *subscription, want declared[subscription]) bool {
+	switch {
+	case have.Push.URL == "" || want.spec.Push.URL == "":
+		return true
+	case !p.have.may(auth.Manage, have.ref):
+		p.found.addf(want.at, "comparing the push settings of %s needs the manage permission", have.ref)
+	case have.isPushUncertain():
+		p.found.addf(want.at, "comparing the push settings of %s needs a node of release 0.6.0 or later", have.ref)
+	default:
+		return true
 	}
-	err := group.Wait()
-	byRef := map[string]bool{}
-	for i, ref := range refs {
-		byRef[ref] = differs[i]
-	}
-	return byRef, err
-}
-
-func (p *planner) lacksForCreation(s *subscription) auth.Rules {
-	return p.lacks(s, s.DeadLetterTopic != "", s.Push.URL != "")
+	return false
 }
 
 // lacks returns the permissions that the caller needs and does not have to change a subscription, including
@@ -166,31 +133,28 @@ func (p *planner) createSubscription(c *Change, want *subscription) {
 	}
 	c.definition = want.request()
 	c.run = want.create
-	p.addSubscriptionChange(c, p.lacksForCreation(want))
+	p.addSubscriptionChange(c, p.lacks(want, want.DeadLetterTopic != "", want.Push.URL != ""))
 }
 
-func (p *planner) updateSubscription(c *Change, have *subscription, d declared[subscription], hiddenDiffers bool) {
+func (p *planner) updateSubscription(c *Change, have *subscription, d declared[subscription]) {
 	refuseImmutable(p, &subscriptions, have.ref, have, d)
+	if !p.canComparePush(have, d) {
+		return
+	}
 	want := d.spec.reachableFrom(have)
 	if err := want.validate(); err != nil {
 		p.found = append(p.found, subscriptions.refusal(d.at, err))
 	}
 	req := want.updateRequest(have)
 	c.Differences = subscriptions.differences(have, &want, setting)
-	switch {
-	case want.signed != have.signed:
-		c.Differences = append(c.Differences,
-			Difference{"push-secret-file", signedText(have.signed), signedText(want.signed)})
-	case hiddenDiffers && want.signed:
-		c.Differences = append(c.Differences, Difference{"push-secret-file", "another secret", "this secret"})
-	case hiddenDiffers:
+	if have.Push.Restored && want.Push.URL == have.Push.URL {
 		c.Differences = append(c.Differences, Difference{"push-url", "restored", redactURL(string(want.Push.URL))})
+	}
+	if secret := want.secretDifference(have); secret != nil {
+		c.Differences = append(c.Differences, *secret)
 	}
 	if len(c.Differences) == 0 {
 		return
-	}
-	if hiddenDiffers {
-		req.Push = want.pushConfig(have.mayBeRestored())
 	}
 	c.Action = update
 	c.Losses = want.losses(have)

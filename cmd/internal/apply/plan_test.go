@@ -1,16 +1,23 @@
 package apply
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -20,17 +27,30 @@ type user struct {
 	*client.Client
 	t         *testing.T
 	addresses []string
+	audit     *auditCount // nil without authentication
+}
+
+// auditCount counts a node's audit records, of which it writes one for each attempted change and each denial.
+type auditCount struct{ atomic.Int64 }
+
+func (a *auditCount) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("msg=audit")) {
+		a.Add(1)
+	}
+	return len(line), nil
 }
 
 // startCluster starts a node with authentication, and returns its admin.
 func startCluster(t *testing.T) user {
 	token := strings.Repeat("a", 32)
 	file := filepath.Join(directory(t, "token", token), "token")
+	audit := &auditCount{}
 	cluster := livetest.StartWith(t, 1, livetest.Options{Configure: func(c *live.Config) {
+		c.Log = slog.New(slog.NewTextHandler(audit, nil))
 		c.Auth = &live.AuthConfig{AdminTokenFile: file}
 		c.Push.Allow = []string{"127.0.0.1"}
 	}})
-	return user{t: t, addresses: cluster.Addresses()}.with(token)
+	return user{t: t, addresses: cluster.Addresses(), audit: audit}.with(token)
 }
 
 func (u user) with(token string) user {
@@ -51,7 +71,23 @@ func (u user) plan(text string, prune ...string) (*Plan, error) {
 	u.t.Helper()
 	files, err := load(u.t, text)
 	must(u.t, err)
+	// A dry run is nothing but a plan.
+	defer u.wantOnlyReads()()
 	return NewPlan(u.t.Context(), u.Client, files, prune)
+}
+
+// wantOnlyReads returns a function that fails the test if a request since has tried to change something.
+func (u user) wantOnlyReads() (check func()) {
+	if u.audit == nil {
+		return func() {}
+	}
+	before := u.audit.Load()
+	return func() {
+		u.t.Helper()
+		if added := u.audit.Load() - before; added != 0 {
+			u.t.Errorf("reading has added %d records to the audit log", added)
+		}
+	}
 }
 
 func (u user) execute(plan *Plan) {
@@ -83,6 +119,7 @@ func (u user) apply(text string, prune ...string) string {
 
 func (u user) dump() string {
 	u.t.Helper()
+	defer u.wantOnlyReads()()
 	text, _, err := Dump(u.t.Context(), u.Client, false)
 	must(u.t, err)
 	return string(text)
@@ -154,6 +191,9 @@ rules:
 - {principal: p, permissions: consume, resource: g.*}
 - {principal: p, permissions: consume, resource: "group:g.x"}
 - {principal: p, permissions: consume, resource: "*"}
+- {principal: "*", permissions: kafka-read, resource: g.*}
+- {principal: p, permissions: kafka-alter, resource: "cluster:kafka-cluster"}
+- {principal: p, permissions: kafka-write, resource: "transactional-id:g.x"}
 quotas: [{principal: g.p, connections: 100}]`)
 	const kept = "topics: [{name: g.a, replicas: 1}]\n"
 	wantText(t, admin.apply(kept+"rules: []\nquotas: []"), "")
@@ -163,7 +203,8 @@ delete subscription g.b/s
   ! deletes its cursors and snapshots
 delete topic g.b
   ! deletes its messages`)
-	wantText(t, admin.apply(kept+"rules: []\nquotas: []", "g*"), "delete rule p consume g.*")
+	wantText(t, admin.apply(kept+"rules: []\nquotas: []", "g*", "c*", "t*"),
+		"delete rule * kafka-read g.*\ndelete rule p consume g.*")
 	wantText(t, admin.apply("rules: []", "group:*"), "delete rule p consume group:g.x")
 	_, err := admin.as("g.p").plan("rules: []", "*")
 	wantError(t, err, `would revoke the admin permission of "g.p"`)
@@ -207,9 +248,9 @@ rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: 
 	team.apply(own+"- {name: team-a.t/old}", "team-a.*")
 	team.apply(own+"- {name: team-a.t/s}", "*")
 	team.wantNoChanges(team.plan(team.dump(), "*"))
-	_, err := team.plan("topics: [{name: other, replicas: 1}]\nquotas: []")
+	_, err := team.plan("topics: [{name: other, replicas: 1}, {name: team-a.wide}]\nquotas: []")
 	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other",
-		"a.yaml:2: principal \"team\" lacks")
+		"a.yaml:1: topic team-a.wide needs 3 nodes", "a.yaml:2: principal \"team\" lacks")
 
 	const deadLetters = own + "- {name: team-a.t/s, max-attempts: 3, dead-letter-topic: team-a.dead"
 	plan, err := team.plan(deadLetters + "}")
@@ -225,6 +266,58 @@ rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: 
 	if len(plan.Changes) != 1 || len(plan.Denied()) != 1 {
 		t.Errorf("a monitor finds the changes %v and the denials %v", plan.Changes, plan.Denied())
 	}
+}
+
+func TestATeamCannotWidenItsAccess(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply(`
+topics: [{name: other, replicas: 1}]
+rules:
+- {principal: team, permissions: manage, resource: team-a.*}
+- {principal: team, permissions: kafka-all, resource: "cluster:kafka-cluster"}
+- {principal: "*", permissions: kafka-all, resource: "*"}`)
+	before, team := admin.dump(), admin.as("team")
+	for _, r := range []auth.Rule{
+		{Principal: "team", Permission: auth.KafkaRead, Resource: "team-a.*"},
+		{Principal: auth.Everyone, Permission: auth.KafkaAlter, Resource: auth.KafkaCluster},
+		{Principal: "oidc-group:team", Permission: auth.Consume, Resource: "team-a.*"},
+		{Principal: "oidc-group:team", Permission: auth.Admin},
+	} {
+		_, err := team.plan(fmt.Sprintf("rules: [{principal: %q, permissions: %v, resource: %q}]", r.Principal,
+			r.Permission, r.Resource))
+		wantError(t, err, "lacks the admin permission")
+		// The broker refuses it too, because Kafka ACLs count only on the Kafka listener.
+		if err := team.GrantPermission(t.Context(), ruleToAPI(r)); !hasCode(err, connect.CodePermissionDenied) {
+			t.Errorf("granting %v: %v", r, err)
+		}
+	}
+	_, err := team.plan("rules: []", "*")
+	wantError(t, err, "lacks the admin permission")
+	_, err = team.plan("topics: [{name: other, replicas: 1, retention: 1h}]")
+	wantError(t, err, "no permission on topic other")
+	team.wantNoChanges(team.plan("topics: []", "*"))
+	wantText(t, team.dump(), "topics: []\nsubscriptions: []\n")
+	wantText(t, admin.dump(), before)
+}
+
+func TestTotalLimitsAreCheckedFirst(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply("topics: [{name: t, replicas: 1}]\n" +
+		"subscriptions: [{name: t/old, mode: shared, push-url: '" + hook + "'}]")
+	var text strings.Builder
+	text.WriteString("subscriptions:\n")
+	for i := range meta.MaxPushSubscriptions {
+		fmt.Fprintf(&text, "- {name: t/s%03d, mode: shared, push-url: '%s'}\n", i, hook)
+	}
+	text.WriteString("topics:\n")
+	for i := range 10 {
+		fmt.Fprintf(&text, "- {name: wide%d, replicas: 1, partitions: 10000, cleanup: compact}\n", i)
+	}
+	_, err := admin.plan(text.String())
+	wantError(t, err, "a.yaml:1001: create subscription t/s999 would exceed the cluster's limit of 1000 push subscriptions",
+		"a.yaml:1012: create topic wide9 would exceed the cluster's limit of 200000 partitions")
 }
 
 // The planner's copy of the permission rules must agree with the broker's.
@@ -262,10 +355,16 @@ func TestSecretsAreComparedAndNeverShown(t *testing.T) {
 	admin := startCluster(t)
 	admin.apply(`rules:
 - {principal: team, permissions: [manage, consume], resource: t}
+- {principal: reviewer, permissions: manage, resource: t}
 - {principal: ci, permissions: monitor}`)
 	const head = "topics: [{name: t, replicas: 1}]\nsubscriptions:\n- {name: t/s, mode: shared, " +
-		"push-url: 'http://u:hunter2@127.0.0.1:1/a?key=hunter2'"
+		"push-url: 'http://u:hunter2@127.0.0.1:1/hunter2?key=hunter2'"
 	shown := admin.as("team").apply(head + ", push-secret-file: secret}")
+	if admin.audit.Load() == 0 {
+		t.Error("changes are not counted, so nothing shows that plans make none")
+	}
+	reviewer := admin.as("reviewer")
+	reviewer.wantNoChanges(reviewer.plan(head + ", push-secret-file: secret}"))
 	wantText(t, admin.apply(head+", push-secret-file: other}"),
 		"update subscription t/s\n  push-secret-file: another secret -> this secret")
 	list, err := admin.ListSubscriptions(t.Context(), "t")
@@ -275,15 +374,39 @@ func TestSecretsAreComparedAndNeverShown(t *testing.T) {
 	if strings.Contains(shown, "hunter2") || strings.Contains(shown, "whsec_") {
 		t.Errorf("a credential is shown:\n%s", shown)
 	}
+	ci := admin.as("ci")
+	list, err = ci.ListSubscriptions(t.Context(), "t")
+	must(t, err)
+	if push := list[0].GetPush(); !push.GetSigned() || push.GetSigningSecretDigest() != nil {
+		t.Errorf("a monitor sees %v", push)
+	}
 	wantText(t, admin.apply(head+"}"), "update subscription t/s\n  push-secret-file: signed -> unsigned")
 
 	// A monitor sees only the origin, which a dump must not present as the URL.
-	ci := admin.as("ci")
 	if dump := ci.dump(); !strings.Contains(dump, "push-url-file: secrets/t/s.url") {
 		t.Errorf("a monitor's dump is\n%s", dump)
 	}
 	_, err = ci.plan(head + "}")
 	wantError(t, err, "comparing the push settings of t/s needs the manage permission")
+}
+
+func TestOnlyTheOriginOfAURLIsShown(t *testing.T) {
+	for url, want := range map[string]string{
+		"https://h:1": "https://h:1", "https://h/": "https://h/", "https://h/T0/hunter2": "https://h/...",
+		"https://u:hunter2@h": "https://h/...", "https://h?hunter2": "https://h/...",
+	} {
+		wantText(t, redactURL(url), want)
+	}
+}
+
+func TestAnOlderNodeIsNotTakenToHaveTheSameSecret(t *testing.T) {
+	files, err := load(t, "subscriptions: [{name: t/s, mode: shared, push-url: 'http://h/a', push-secret-file: secret}]")
+	must(t, err)
+	have := subscriptionFromAPI(&tapedeckv1.Subscription{Topic: "t", Name: "s",
+		Push: &tapedeckv1.PushSettings{Url: "http://h/a", Signed: true}})
+	p := planner{have: &state{caller: caller{permissions: auth.Rules{{Permission: auth.Admin}}}}}
+	p.canComparePush(&have, files.subscriptions["t/s"])
+	wantError(t, p.found.err(), "a.yaml:1: comparing the push settings of t/s needs a node of release 0.6.0")
 }
 
 func TestExecutionStopsAtAFailure(t *testing.T) {

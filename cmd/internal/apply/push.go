@@ -1,7 +1,7 @@
 package apply
 
 import (
-	"context"
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,28 +16,20 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/pushsecret"
 )
 
 var pushFormat = choice(map[string]model.PushFormat{
 	"json": model.PushJSON, "raw": model.PushRaw, "pubsub": model.PushPubSub, "pubsub-metadata": model.PushPubSubMetadata,
 })
 
-// redactURL hides the user and the query, as tapedeck subscription get does.
+// redactURL keeps the scheme, host and port. The rest can be a credential, even the path.
 func redactURL(text string) string {
-	u, err := url.Parse(text)
-	switch {
-	case err != nil:
-		return "(invalid)"
-	case u.User == nil && u.RawQuery == "":
+	origin := string(model.PushURL(text).Origin())
+	if text == "" || text == origin || text == origin+"/" {
 		return text
 	}
-	if u.User != nil {
-		u.User = url.User("...")
-	}
-	if u.RawQuery != "" {
-		u.RawQuery = "..."
-	}
-	return u.String()
+	return origin + "/..."
 }
 
 // loadPush reads the files that the push fields name, and checks what the broker's validation does not.
@@ -115,38 +107,39 @@ func (s *subscription) pushConfig(withURL bool) *tapedeckv1.PushConfig {
 	return config
 }
 
-// pushUpdate returns nil if the settings that the API shows are the same.
+// pushUpdate returns nil if the settings are the same.
 func (s *subscription) pushUpdate(have *subscription) *tapedeckv1.PushConfig {
 	visible := s.Push
 	visible.Secret = ""
 	switch {
-	case visible == have.Push && s.signed == have.signed:
+	case visible == have.Push && s.secretDifference(have) == nil:
 		return nil
 	case s.Push.URL == "":
 		return &tapedeckv1.PushConfig{Url: new("")}
 	}
-	// Setting the URL makes the caller the push principal, so it is left out if possible.
-	return s.pushConfig(s.Push.URL != have.Push.URL || have.mayBeRestored())
+	// Setting the URL makes the caller the push principal, so it is left out if possible. A restored subscription
+	// posts nothing until its URL is set again, even to the same value.
+	return s.pushConfig(s.Push.URL != have.Push.URL || have.Push.Restored)
 }
 
-// mayBeRestored reports whether the URL could be what a backup keeps of it. A restored subscription posts
-// nothing until its URL is set again, even to the same value.
-func (s *subscription) mayBeRestored() bool {
-	return s.Push.URL != "" && s.Push.URL == s.Push.URL.Origin()
-}
-
-// hasHiddenPush reports whether two subscriptions that look like s can still differ.
-func (s *subscription) hasHiddenPush() bool { return s.signed || s.mayBeRestored() }
-
-// hiddenPushDiffers compares an existing subscription's secret, which no call returns, and finds out whether it
-// is restored. It repeats the creation, which succeeds only if the subscription has exactly these settings.
-func (s subscription) hiddenPushDiffers(ctx context.Context, cl *client.Client, secret model.PushSecret) (bool, error) {
-	s.Push.Secret = secret
-	_, err := s.create(ctx, cl)
-	if hasCode(err, connect.CodeAlreadyExists) {
-		return true, nil
+// secretDifference compares a file's secret with that of an existing subscription, of which only the digest is known.
+func (s *subscription) secretDifference(have *subscription) *Difference {
+	const field = "push-secret-file"
+	switch {
+	case s.signed != have.signed:
+		return &Difference{field, signedText(have.signed), signedText(s.signed)}
+	case s.signed && have.Push.Restored:
+		return &Difference{field, "not restored", "this secret"}
+	case s.signed && !bytes.Equal(pushsecret.Digest(have.id, s.Push.Secret), have.secretDigest):
+		return &Difference{field, "another secret", "this secret"}
 	}
-	return false, err
+	return nil
+}
+
+// isPushUncertain reports whether a node of an older release has left out something that could differ: the secret's
+// digest, or that the URL is only what a backup keeps of it.
+func (s *subscription) isPushUncertain() bool {
+	return s.isFromOlderNode && (s.signed || s.Push.URL == s.Push.URL.Origin())
 }
 
 func hasCode(err error, code connect.Code) bool {

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math"
@@ -16,6 +17,8 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/pushsecret"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -36,6 +39,8 @@ func oneOf[V any](r *rand.Rand, values ...V) V { return values[r.IntN(len(values
 var awkward = []string{
 	"007", "1e3", "true", "null", "no", "0x1f", "1_000", "2026-01-01", "-", ".inf", "1.10", "Mixed.Case",
 }
+
+var drawnSecrets = []string{"", secret, secret + " " + otherSecret}
 
 // duration returns nil, a bound, or a time between them that is round or not.
 func (d *drawing) duration(least, most time.Duration) *durationpb.Duration {
@@ -99,7 +104,7 @@ func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
 		if d.IntN(4) > 0 {
 			req.Push = &tapedeckv1.PushConfig{
 				Url:           new(hook + oneOf(d.Rand, "", "/a", "/b?key=1")),
-				SigningSecret: new(oneOf(d.Rand, "", secret, secret+" "+otherSecret)),
+				SigningSecret: new(oneOf(d.Rand, drawnSecrets...)),
 				Format:        tapedeckv1.PushFormat(d.IntN(5)), Concurrency: oneOf(d.Rand, 0, d.Uint32N(257)),
 			}
 			base := "secrets/" + topic + "/" + name
@@ -112,18 +117,25 @@ func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
 
 func (d *drawing) policy() {
 	ctx := d.t.Context()
-	for range 10 {
-		principal := oneOf(d.Rand, "007", "true", "cert:CN=a, O=b", "oidc:a|b #c", "team")
+	for range 40 {
 		var drawn auth.Rule
 		for drawn.Validate() != nil {
-			drawn = auth.Rule{Principal: principal, Permission: permissionsByName[oneOf(d.Rand, permissionNames...)],
-				Resource: oneOf(d.Rand, "", "", "*", "a.*", "a/b", "group:a b*", oneOf(d.Rand, awkward...))}
+			drawn = auth.Rule{
+				Principal: oneOf(d.Rand, "007", "true", "cert:CN=a, O=b", "oidc:a|b #c", "team", auth.Everyone,
+					"oidc-group:/Team A: [ops]", "oidc-group:007"),
+				// Most permissions are Kafka's, so the native ones get a draw of their own.
+				Permission: oneOf(d.Rand, permissionsByName[oneOf(d.Rand, permissionNames...)],
+					auth.Permission(1+d.IntN(int(auth.Admin)))),
+				Resource: oneOf(d.Rand, "", "", "*", "a.*", "a/b", "group:a b*", "group:*", auth.KafkaCluster,
+					"transactional-id:a: #b*", oneOf(d.Rand, awkward...)),
+			}
 		}
+		principal := drawn.Principal
 		rule := &tapedeckv1.Rule{
 			Principal: principal, Permission: tapedeckv1.Permission(drawn.Permission), Resource: drawn.Resource,
 		}
 		must(d.t, untilKnown(ctx, func() error { return d.GrantPermission(ctx, rule) }))
-		if d.IntN(2) == 0 {
+		if d.IntN(4) == 0 && !strings.HasPrefix(principal, auth.OIDCGroupPrefix) {
 			quota := &tapedeckv1.Quota{Principal: oneOf(d.Rand, "*", principal),
 				PublishBytesPerSecond: d.size(), ConsumeBytesPerSecond: d.size(), Connections: oneOf(d.Rand, 0, d.Uint32())}
 			must(d.t, untilKnown(ctx, func() error { return d.SetQuota(ctx, quota) }))
@@ -162,6 +174,13 @@ func (u user) definitions() (all []proto.Message) {
 	allSubscriptions, err := u.ListSubscriptions(u.t.Context(), "")
 	must(u.t, err)
 	for _, s := range allSubscriptions {
+		// The digest depends on the ID, so it is replaced by the secret that it stands for.
+		for _, drawn := range drawnSecrets {
+			digest := pushsecret.Digest(model.SubscriptionID(s.GetSubscriptionId()), model.PushSecret(drawn))
+			if digest != nil && bytes.Equal(digest, s.GetPush().GetSigningSecretDigest()) {
+				s.Push.SigningSecretDigest = []byte(drawn)
+			}
+		}
 		s.SubscriptionId, s.CreateTime = 0, nil
 		all = append(all, s)
 	}
@@ -218,6 +237,11 @@ func TestRoundTrip(t *testing.T) {
 			files, err = Load([]string{directory(t, append(credentials, "dump.yaml", string(asJSON))...)}, nil)
 			must(t, err)
 			original.wantNoChanges(NewPlan(t.Context(), original.Client, files, Scope{"*"}))
+		}
+	}
+	for _, value := range []string{"[kafka-", "principal: '*'", "oidc-group:", auth.KafkaCluster, "transactional-id:"} {
+		if !strings.Contains(dumps.String(), value) {
+			t.Errorf("no dump has a rule with %s; draw it", value)
 		}
 	}
 	for section, names := range allFieldNames() {

@@ -18,12 +18,15 @@ var grants = kind[grant]{
 	section: "rules",
 	noun:    "rule",
 	fields: []field[grant]{
-		{name: "principal", role: required, help: "Who gets the permissions, as in tapedeck acl grant.",
+		{name: "principal", role: required,
+			help:  "NAME, cert:NAME, oidc:SUBJECT or oidc-group:NAME; in a Kafka ACL, * is everyone.",
 			value: bind(plainText[string](), func(g *grant) *string { return &g.Principal })},
 		{name: "permissions", api: "permission", role: required,
 			help:  "What the principal may do, as in tapedeck acl grant.",
 			value: bind(permissionList, func(g *grant) *[]auth.Permission { return &g.permissions })},
-		{name: "resource", role: optional, help: "TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix.",
+		{name: "resource", role: optional,
+			help: "TOPIC, TOPIC/SUBSCRIPTION or group:NAME; a final * matches a prefix. " +
+				"A Kafka ACL can also have transactional-id:NAME or cluster:kafka-cluster.",
 			value: bind(plainText[string](), func(g *grant) *string { return &g.Resource })},
 	},
 }

@@ -46,8 +46,8 @@ func readState(ctx context.Context, cl *client.Client) (*state, error) {
 		quotas:        map[string]auth.Quota{},
 		orphans:       map[string]bool{},
 	}
-	// Only these permissions apply to the native API.
-	s.permissions = slices.DeleteFunc(s.permissions, func(r auth.Rule) bool { return r.Permission > auth.Admin })
+	// Kafka ACLs do not apply to the native API.
+	s.permissions = slices.DeleteFunc(s.permissions, func(r auth.Rule) bool { return r.Permission.IsKafka() })
 	if !s.isAuthenticated {
 		s.permissions = auth.Rules{{Permission: auth.Admin}}
 	}

@@ -27,6 +27,11 @@ type subscription struct {
 	model.SubscriptionSettings
 	signed              bool
 	urlFile, secretFile string
+
+	// These are known only of an existing push subscription.
+	id              model.SubscriptionID
+	secretDigest    []byte
+	isFromOlderNode bool
 }
 
 var subscriptions = kind[subscription]{
@@ -169,7 +174,11 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 		s.Push.URL = model.PushURL(push.GetUrl())
 		s.Push.Format = model.PushFormat(push.GetFormat())
 		s.Push.Concurrency = push.GetConcurrency()
+		s.Push.Restored = push.GetRestored()
 		s.signed = push.GetSigned()
+		s.id = model.SubscriptionID(in.GetSubscriptionId())
+		s.secretDigest = push.GetSigningSecretDigest()
+		s.isFromOlderNode = push.Restored == nil
 	}
 	return s
 }

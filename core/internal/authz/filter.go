@@ -24,7 +24,7 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 			return !rules.ShowSubscription(s.Ref())
 		})
 		for i := range r.Subscriptions {
-			hidePushURL(policy, caller, &r.Subscriptions[i])
+			hidePushCredentials(policy, caller, &r.Subscriptions[i])
 		}
 	case *call.GroupList:
 		rules := policy.RulesOf(caller)
@@ -32,7 +32,7 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 	case *call.GroupDescription:
 		filterGroup(policy.RulesOf(caller), r)
 	case *call.LookupResult:
-		hidePushURL(policy, caller, &r.Subscription)
+		hidePushCredentials(policy, caller, &r.Subscription)
 	case *call.GetTopicResult:
 		rules := policy.RulesOf(caller)
 		r.DeadLetterSources = slices.DeleteFunc(r.DeadLetterSources, func(t string) bool { return !rules.ShowTopic(t) })
@@ -44,7 +44,7 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 	case *call.PullResult:
 		trim(&r.Member, memberSuffix(caller))
 	case *call.GetSubscriptionResult:
-		hidePushURL(policy, caller, &r.Subscription)
+		hidePushCredentials(policy, caller, &r.Subscription)
 		suffix := memberSuffix(caller)
 		for i := range r.Description.Members {
 			trim(&r.Description.Members[i].ID, suffix)

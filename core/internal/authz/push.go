@@ -64,10 +64,18 @@ func ownUpdate(policy auth.Policy, caller auth.Caller, req call.Request) call.Re
 	return req
 }
 
-// hidePushURL reduces a URL to its origin for a caller that may not manage the subscription.
-// No API returns the signing secret.
-func hidePushURL(policy auth.Policy, caller auth.Caller, s *model.Subscription) {
-	if p := &s.Settings.Push; p.URL != "" && !policy.RulesOf(caller).Allow(auth.Manage, s.Ref()) {
-		p.URL = p.URL.Origin()
+// hiddenSecret says only that there is a secret.
+const hiddenSecret model.PushSecret = "?"
+
+// hidePushCredentials reduces a URL to its origin for a caller that may not manage the subscription. No API returns
+// the signing secret, and such a caller does not get its digest either.
+func hidePushCredentials(policy auth.Policy, caller auth.Caller, s *model.Subscription) {
+	p := &s.Settings.Push
+	if p.URL == "" || policy.RulesOf(caller).Allow(auth.Manage, s.Ref()) {
+		return
+	}
+	p.URL = p.URL.Origin()
+	if p.Secret != "" {
+		p.Secret = hiddenSecret
 	}
 }

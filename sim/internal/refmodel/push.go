@@ -42,7 +42,7 @@ func (s *step) pushPrincipal(caller *auth.Caller, ref string) string {
 	return caller.Principal
 }
 
-// lostSecret stands for a secret that the backup omitted.
+// lostSecret stands for a secret that the backup omitted, or that the caller may not compare.
 const lostSecret = "?"
 
 // origin assumes a URL without a user.
@@ -63,6 +63,9 @@ func restoredPush(p model.Push) model.Push {
 func (s *step) visibleSettings(d *sub) model.SubscriptionSettings {
 	set := d.settings
 	if !s.rulesOf(s.caller()).allow(auth.Manage, d.ref) {
+		if set.Push.URL != "" && set.Push.Secret != "" {
+			set.Push.Secret = lostSecret
+		}
 		set.Push.URL = origin(set.Push.URL)
 	}
 	return set

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/pushsecret"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 )
 
@@ -42,12 +43,13 @@ func toPush(c *tapedeckv1.PushConfig) (model.Push, *model.Error) {
 	return p, nil
 }
 
-func fromPush(p model.Push) *tapedeckv1.PushSettings {
+func fromPush(id model.SubscriptionID, p model.Push) *tapedeckv1.PushSettings {
 	if p.URL == "" {
 		return nil
 	}
 	return &tapedeckv1.PushSettings{Url: string(p.URL), Format: tapedeckv1.PushFormat(p.Format),
-		Concurrency: p.Concurrency, Signed: p.Secret != "", Principal: p.Principal}
+		Concurrency: p.Concurrency, Signed: p.Secret != "", Principal: p.Principal,
+		SigningSecretDigest: pushsecret.Digest(id, p.Secret), Restored: &p.Restored}
 }
 
 // checkPush refuses a call that sets an endpoint which this node would not post to. A caller that

@@ -26,6 +26,38 @@ func TestTokenInPlaceOfFileIsNotPrinted(t *testing.T) {
 	}
 }
 
+func TestAnOperatorFindsAndEndsAPush(t *testing.T) {
+	t.Parallel()
+	file := configFile(t, strings.Repeat("a", 32))
+	cluster := livetest.StartWith(t, 1, livetest.Options{Configure: func(c *live.Config) {
+		c.Auth = &live.AuthConfig{AdminTokenFile: file}
+		c.Push.Allow = []string{"127.0.0.1"}
+	}})
+	s, admin := shell{t, cluster.Addresses()[0]}, " --token-file "+file
+	s.ok("", "acl grant ann manage,consume t"+admin)
+	s.ok("", "acl grant * kafka-describe-configs t*"+admin)
+	ann := " --token-file " + configFile(t, s.ok("", "token create ann"+admin))
+	words := func(command string) string { return strings.Join(strings.Fields(s.ok("", command)), " ") }
+	if out := words("whoami" + ann); !strings.Contains(out, "ann consume t ann manage t * kafka-describe-configs t*") {
+		t.Errorf("whoami prints %s", out)
+	}
+	s.ok("", "topic create t --replicas 1"+ann)
+	s.ok("", "subscription create t/pull"+ann)
+	s.ok("", "subscription create t/hook --mode shared --push-url http://127.0.0.1:1/in?key=hunter2"+ann)
+	list := words("subscription list --push" + admin)
+	if !strings.Contains(list, "t/hook ann http://127.0.0.1:1/in?... ") || strings.Contains(list, "t/pull") {
+		t.Errorf("the list is %s", list)
+	}
+	secret := configFile(t, "whsec_"+strings.Repeat("abcd", 8))
+	s.ok("", "subscription update t/hook --push-secret-file "+secret+ann)
+	s.ok("", "subscription update t/hook --push-secret-file="+ann)
+	s.ok("", "subscription get t/hook"+ann, "unsigned")
+	s.ok("", "subscription update t/hook --push-url="+admin)
+	if list := words("subscription list --push" + admin); strings.Contains(list, "t/hook") {
+		t.Errorf("after the push has ended, the list is %s", list)
+	}
+}
+
 func TestCommandsExplainMissingAccess(t *testing.T) {
 	t.Parallel()
 	save := func(token string) string {

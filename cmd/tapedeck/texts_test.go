@@ -82,6 +82,8 @@ func TestValuesThatMeanNothingAreRefused(t *testing.T) {
 		"topic create o --retention-bytes 1GX":         "such as 256MiB or 1GB",
 		"topic create o --max-message-bytes 5GiB":      "exceeds the maximum message size",
 		"subscription create o/m --filter=":            "--filter: empty value; use true to match all messages",
+		"subscription create o/m --push-url=":          "--push-url: empty value",
+		"subscription create o/m --push-secret-file=":  "--push-secret-file: empty value",
 		"subscription update o/m --filter=":            "--filter: empty value; use true to match all messages",
 		"sub orders/mail --max=-1":                     "--max: -1 is below the minimum of 0",
 		"sub orders/mail --wait=-1s":                   "--wait: -1s",

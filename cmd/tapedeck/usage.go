@@ -184,7 +184,7 @@ func (versionCmd) Run(_ context.Context, std *cli.Stdio) error {
 func checkValues(ctx *kong.Context) error {
 	for _, p := range ctx.Path {
 		// What the environment sets to nothing is not set; here are only flags given.
-		if p.Flag != nil && isEmpty(p.Flag.Target) {
+		if p.Flag != nil && isEmpty(p.Flag.Target) && !clearsSetting(ctx, p.Flag) {
 			what := "pass a value or omit the flag"
 			if instead := p.Flag.Tag.Get("everything"); instead != "" {
 				what = "use " + instead + " to match all messages"
@@ -198,6 +198,12 @@ func checkValues(ctx *kong.Context) error {
 		}
 	}
 	return nil
+}
+
+// clearsSetting reports whether an empty value of a flag removes a setting. In a creation it is still a mistake,
+// such as an unset shell variable.
+func clearsSetting(ctx *kong.Context, f *kong.Flag) bool {
+	return f.Tag.Has("clears") && ctx.Selected().Name == "update"
 }
 
 func isEmpty(v reflect.Value) bool {

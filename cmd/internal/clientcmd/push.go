@@ -15,9 +15,9 @@ import (
 
 // pushFlags are the push settings of create and update. A nil flag was not given.
 type pushFlags struct {
-	PushURL         *string `name:"push-url" help:"POST messages to this URL (empty: stop)." placeholder:"URL"`
+	PushURL         *string `name:"push-url" help:"POST messages to this URL (empty: stop)." placeholder:"URL" clears:""`
 	PushFormat      *string `help:"Body: json (default), raw, pubsub or pubsub-metadata." placeholder:"FORMAT"`
-	PushSecretFile  *string `help:"File with a whsec_ secret to sign requests (empty: unsigned)." placeholder:"FILE"`
+	PushSecretFile  *string `help:"File with a whsec_ signing secret (empty: unsigned)." placeholder:"FILE" clears:""`
 	PushConcurrency *uint32 `help:"Maximum push requests in flight (default: 16)." placeholder:"N"`
 }
 
@@ -134,6 +134,16 @@ func pushFacts(s *tapedeckv1.GetSubscriptionResponse) []any {
 		"push principal", p.GetPrincipal(), "push state", state,
 		"push requests", fmt.Sprintf("%d in flight, at most %d", status.GetInFlight(), p.GetConcurrency()),
 		"last success", lastSuccess, "last error", lastError, "push warning", strings.Join(status.GetWarnings(), "; ")}
+}
+
+// pushSubscriptions prints where messages leave the cluster, and whose permission allows that.
+func (p *printer) pushSubscriptions(all []*tapedeckv1.Subscription, states []subscriptionState) error {
+	rows := make([][]any, 0, len(all))
+	for i, s := range all {
+		rows = append(rows, []any{s.GetTopic() + "/" + s.GetName(), s.GetPush().GetPrincipal(), pushURLText(s.GetPush()),
+			states[i].lag, states[i].state})
+	}
+	return p.table("SUBSCRIPTION PRINCIPAL URL LAG STATE", rows)
 }
 
 // pushSettings lists the settings for an update's report. p is nil for a pull subscription.

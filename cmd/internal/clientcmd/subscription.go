@@ -232,6 +232,7 @@ func modeName(m tapedeckv1.Mode) string {
 type subscriptionListCmd struct {
 	Flags
 	Topic string `arg:"" optional:"" help:"List only this topic's subscriptions."`
+	Push  bool   `help:"List only push subscriptions, with their URLs and the principals that they run as." env:"-"`
 }
 
 // run lists subscriptions.
@@ -240,6 +241,9 @@ func (c *subscriptionListCmd) run(ctx context.Context, cl *client.Client, p *pri
 	if err != nil {
 		return err
 	}
+	if c.Push {
+		all = slices.DeleteFunc(all, func(s *tapedeckv1.Subscription) bool { return s.GetPush() == nil })
+	}
 	states := subscriptionStates(ctx, cl, all, c.Timeout)
 	if p.json {
 		list, err := subscriptionListJSON(all, states)
@@ -247,6 +251,9 @@ func (c *subscriptionListCmd) run(ctx context.Context, cl *client.Client, p *pri
 			return err
 		}
 		return p.value(list, "")
+	}
+	if c.Push {
+		return cmp.Or(p.pushSubscriptions(all, states), checkStatesComplete(states))
 	}
 	rows := make([][]any, 0, len(all))
 	for i, s := range all {

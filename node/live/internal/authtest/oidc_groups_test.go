@@ -78,6 +78,21 @@ func TestPushRunsAsTheGroupThatAllowedIt(t *testing.T) {
 	}
 	must(must(c.admin.NewProducer(ctx, "t")).Publish(ctx, &client.Message{Payload: []byte("x")}))
 	eventually(t, "both subscriptions post", func() bool { return requests.Load() >= 2 })
+
+	// The manual sends an operator to the audit log for the author, and lets it end the push.
+	record := c.audited(func() {
+		must(ann.UpdateSubscription(ctx, &tapedeckv1.UpdateSubscriptionRequest{Subscription: "t/shared",
+			Push: &tapedeckv1.PushConfig{Url: new(server.URL + "/other")}}))
+	})
+	for _, want := range []string{"principal=oidc:ann", "Subscription=t/shared", "Push.URL=" + server.URL} {
+		if !strings.Contains(record, want) {
+			t.Errorf("the audit log lacks %s: %s", want, record)
+		}
+	}
+	left := c.client(client.Config{Token: c.issuer.sign(nil)})
+	check(t, errorOf(left.UpdateSubscription(ctx, &tapedeckv1.UpdateSubscriptionRequest{Subscription: "t/shared",
+		Push: &tapedeckv1.PushConfig{Url: &server.URL}})), connect.CodePermissionDenied)
+
 	check(t, c.admin.RevokePermission(ctx, rule("oidc-group:team", "consume t")), success)
 	eventually(t, "the revocation blocks delivery", func() bool {
 		return strings.Contains(get("shared").GetPushStatus().GetReason(), "lacks the consume")

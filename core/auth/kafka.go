@@ -117,6 +117,8 @@ func appendOperation(rules Rules, r Rule) Rules {
 		return append(rules, r, Rule{Principal: r.Principal, Permission: r.Permission, Resource: "*"})
 	case KafkaDescribe:
 		return append(rules, r, Rule{Principal: r.Principal, Permission: Monitor})
+	case KafkaClusterAction: // Kafka takes the caller for a broker, which may ask about any topic
+		return append(rules, r, Rule{Principal: r.Principal, Permission: KafkaDescribe, Resource: "*"})
 	default:
 		return append(rules, r)
 	}

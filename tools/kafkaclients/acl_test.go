@@ -97,6 +97,7 @@ func guardedRequests(name string) []kmsg.Request {
 		&kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{name}}, kafkatest.Join(name),
 		&kmsg.SyncGroupRequest{Version: 3, Group: name}, &kmsg.HeartbeatRequest{Version: 3, Group: name},
 		&kmsg.LeaveGroupRequest{Version: 2, Group: name}, &kmsg.DeleteGroupsRequest{Groups: []string{name}},
+		kafkatest.ConsumerJoin(name, "member", name), &kmsg.ConsumerGroupDescribeRequest{Groups: []string{name}},
 
 		&kmsg.DescribeLogDirsRequest{Version: 3}, &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: 60_000},
 		kafkatest.AllACLs(), kafkatest.CreateACL("nobody", kmsg.ACLOperationRead, name), kafkatest.DeleteACLs("nobody"),
@@ -188,11 +189,6 @@ func (b *aclBroker) tryOperations(cases []aclCase) {
 			b.observe("%s is told of the operations %b", c.user, topic.AuthorizedOperations)
 		}
 		for i, req := range guardedRequests(c.user) {
-			// docs/reference/kafka.md: CLUSTER_ACTION allows nothing. Kafka takes such a client for a broker.
-			_, asksForEpoch := req.(*kmsg.OffsetForLeaderEpochRequest)
-			if asksForEpoch && (c.user == "clusterall0" || c.user == "clusterclusteraction0") {
-				continue
-			}
 			b.observe("%s: request %d, %T: denial %d", c.user, i, req, denialIn(reflect.ValueOf(must(conn.Call(req)))))
 		}
 		check(t, conn.Close())
@@ -265,11 +261,12 @@ func TestIntegrationACLsAsInKafka(t *testing.T) {
 	}
 	// It has no native rule.
 	check(t, c.CLI().RunAll(c.context(), "acl grant root kafka-alter,kafka-create cluster:kafka-cluster",
-		"acl grant root kafka-read *", "acl grant root kafka-read group:*"))
+		"acl grant root kafka-read,kafka-alter-configs *", "acl grant root kafka-read group:*"))
 
 	sh := startShell(c)
 	for _, b := range []*aclBroker{kafka, tapedeck} {
 		b.tryOperations(cases)
+		b.tryTerraform()
 		b.tryScript(sh)
 	}
 	for _, line := range kafka.observed {

@@ -67,3 +67,45 @@ func TestKafkaACLsAreRules(t *testing.T) {
 	expectKafka(t, conn, produce, kafka.TopicAuthorizationFailed)
 	expectKafka(t, conn, kafkatest.Fetch("t", 0), kafka.None)
 }
+
+func TestManageDoesNotIncludeACLs(t *testing.T) {
+	c := startKafka(t)
+	c.grant("ann", "kafka_read t")
+	// No right on topics or groups is one on the cluster, even if its pattern matches the cluster's name.
+	conn := c.login(c.user("team", "manage *", "kafka_all *", "kafka_all c*", "kafka_all kafka-cluster",
+		"kafka_all group:*"))
+	for _, req := range []kmsg.Request{
+		kafkatest.CreateACL("team", kmsg.ACLOperationRead, "t"), kafkatest.DeleteACLs("ann"), kafkatest.AllACLs(),
+	} {
+		expectKafka(t, conn, req, kafka.ClusterAuthorizationFailed)
+	}
+}
+
+func TestClusterActionAllowsOnlyLeaderEpochs(t *testing.T) {
+	c := startKafka(t)
+	conn := c.login(c.user("broker", "kafka_cluster_action cluster:kafka-cluster"))
+	expectKafka(t, conn, kafkatest.EpochEnd("t", 0), kafka.None)
+	expectKafka(t, conn, kafkatest.ListOffsets("t", -1), kafka.TopicAuthorizationFailed)
+	expectKafka(t, conn, kafkatest.Fetch("t", 0), kafka.TopicAuthorizationFailed)
+}
+
+// The coordinator matches a regular expression outside the member's requests, and so without its Caller.
+func TestRegularExpressionsSeeTopicsThroughACLsAndGroups(t *testing.T) {
+	c := startKafka(t, withGroups)
+	c.topics("own", "everyone", "team", "configs", "secret")
+	c.grant("oidc:ann", "kafka_read group:g", "kafka_read own", "kafka_describe_configs configs")
+	c.grant("*", "kafka_describe everyone")
+	c.grant("oidc-group:team", "consume team")
+	conn := c.login(c.caller(0, c.issuer.sign(claims{"groups": []string{"staff", "team"}}), ""))
+	join := kafkatest.ConsumerJoin("g", "m")
+	join.SubscribedTopicRegex = new(".*")
+	awaitTopics := func(what string, want int) {
+		eventually(t, what, func() bool {
+			assigned := must(conn.Call(join)).(*kmsg.ConsumerGroupHeartbeatResponse).Assignment
+			return assigned != nil && len(assigned.Topics) == want
+		})
+	}
+	awaitTopics("the member has own, everyone and team", 3)
+	must(conn.Login("OAUTHBEARER", c.issuer.sign(nil)))
+	awaitTopics("the member has lost its group's topic", 2)
+}

@@ -15,7 +15,7 @@ var aclNeeds = map[kmsg.Key]auth.KafkaNeeds{
 	kmsg.ListOffsets:             {Topic: auth.KafkaDescribe},
 	kmsg.Metadata:                {Topic: auth.KafkaDescribe},
 	kmsg.DescribeTopicPartitions: {Topic: auth.KafkaDescribe},
-	kmsg.OffsetForLeaderEpoch:    {Topic: auth.KafkaDescribe},
+	kmsg.OffsetForLeaderEpoch:    {Topic: auth.KafkaDescribe, Cluster: auth.KafkaClusterAction},
 
 	kmsg.JoinGroup:              {Group: auth.KafkaRead},
 	kmsg.SyncGroup:              {Group: auth.KafkaRead},

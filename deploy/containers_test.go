@@ -32,6 +32,29 @@ func TestIntegrationValidators(t *testing.T) {
 	}
 }
 
+func TestIntegrationTheManifestFollowsTheChart(t *testing.T) {
+	t.Parallel()
+	shell{t: t}.run("bash ../tools/chart.sh check")
+
+	stale := shell{t: t, dir: t.TempDir()}
+	shell{t: t, dir: ".."}.run("cp -R --parents tools/chart.sh deploy/{chart,monitoring,kubernetes.yaml} " + stale.dir)
+	stale.run("sed -i 's/size: 100Gi/size: 1Gi/' deploy/chart/values.yaml")
+	if out := stale.run("if bash tools/chart.sh check; then exit 1; fi"); !strings.Contains(out, "is out of date") {
+		t.Errorf("after a change of the chart, the check prints %s", out)
+	}
+}
+
+// The validator has no schemas for the resources of the Prometheus Operator.
+func TestIntegrationTheChartsOptionsAreValid(t *testing.T) {
+	t.Parallel()
+	file := t.TempDir() + "/all.yaml"
+	shell{t: t}.run(`helm template other chart --set replicas=5,storage.className=fast,racksFromZones=true \
+		--set kafka.enabled=true,pubsub.enabled=true,publicCertificateSecretName=public,serviceAccountName=store \
+		--set 'extraArgs={--push-allow=public},extraEnv[0].name=A,extraEnv[0].value=b,imagePullSecrets[0].name=pull' \
+		--set 'nodeSelector.disk=ssd,tolerations[0].key=broker,tolerations[0].operator=Exists' >` + file)
+	shell{t: t}.run("kubernetes-validate --strict " + file)
+}
+
 // startCompose starts the services of compose.yaml and waits for their health checks.
 func startCompose(t *testing.T, dir string, env ...string) (nodes []*server) {
 	var file struct {

@@ -23,8 +23,6 @@ prepare() {
 		micromamba create --quiet --yes --prefix "$programs" --override-channels --channel conda-forge "${conda_packages[@]}"
 		touch "$programs/complete"
 	fi
-	step "check the chart"
-	PATH=$programs/bin:$PATH bash "$checkout/tools/chart.sh" check
 	step "make the base images"
 	make_debian_image debian.tar
 	make_golang_image golang.tar operator/tapedeck

@@ -42,7 +42,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-incidents test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-containers kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-containers kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-apply bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -246,6 +246,9 @@ bench-security: build ## compare the throughput of a secured and a plaintext clu
 
 bench-pubsub: build ## compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
 	cd tools/pubsubtest && $(GO) test -tags integration -run '^$$' -bench . -benchtime 1x . $(BENCH)
+
+bench-apply: build ## time tapedeck apply for 1,000 topics with their subscriptions and rules, and for finding no difference
+	@bash tools/bench-apply.sh bin/tapedeck
 
 bench-partitions: build build-v$(LATEST) ## measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
 	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m -baseline ../../bin/tapedeck-v$(LATEST)

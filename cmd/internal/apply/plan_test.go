@@ -316,7 +316,8 @@ func TestTotalLimitsAreCheckedFirst(t *testing.T) {
 		fmt.Fprintf(&text, "- {name: wide%d, replicas: 1, partitions: 10000, cleanup: compact}\n", i)
 	}
 	_, err := admin.plan(text.String())
-	wantError(t, err, "a.yaml:1001: create subscription t/s999 would exceed the cluster's limit of 1000 push subscriptions",
+	wantError(t, err,
+		"a.yaml:1001: create subscription t/s999 would exceed the cluster's limit of 1000 push subscriptions",
 		"a.yaml:1012: create topic wide9 would exceed the cluster's limit of 200000 partitions")
 }
 

@@ -124,7 +124,7 @@ func TestUnsupportedRequests(t *testing.T) {
 	var resp kmsg.ApiVersionsResponse
 	equal(t, "error", c.Receive(must(c.Send(&kmsg.ApiVersionsRequest{Version: 6})), &resp), nil)
 	equal(t, "a newer ApiVersions", resp.ErrorCode, int16(kafka.UnsupportedVersion))
-	for _, key := range []kmsg.Key{kmsg.EndTxn, kmsg.ConsumerGroupDescribe, kmsg.ShareFetch} {
+	for _, key := range []kmsg.Key{kmsg.EndTxn, kmsg.AlterClientQuotas, kmsg.ShareFetch} {
 		if slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() }) {
 			t.Errorf("%s is advertised", key.Name())
 		}

@@ -70,7 +70,7 @@ func (p problems) lines() (lines []string) {
 	if len(p) > most {
 		lines = append(lines, fmt.Sprintf("and %d more", len(p)-most))
 	}
-	return lines
+	return slices.Compact(lines) // an entry with several permissions is several rules
 }
 
 func (p problems) err() error {

@@ -25,6 +25,12 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	}
 	for _, ref := range sortedKeys(s.subscriptions) {
 		sub := s.subscriptions[ref]
+		if sub.discardsMessages {
+			notes = append(notes, fmt.Sprintf("subscription %s is left out, because it drops messages, "+
+				"and only a Kafka share group can create such a one", ref))
+			delete(s.subscriptions, ref)
+			continue
+		}
 		notes = append(notes, s.referToFiles(&sub)...)
 		s.subscriptions[ref] = sub
 	}

@@ -32,6 +32,9 @@ var notFields = map[string]string{
 	"deleted_topic":           "the cluster sets it",
 	"push.restored":           "the cluster sets it",
 	"push.principal":          "the cluster sets it",
+	"share_group":             "the cluster sets it",
+	"created_by_share_group":  "the cluster sets it",
+	"discards_messages":       "the cluster sets it",
 
 	"labels":                "only the Pub/Sub API sets it",
 	"alias":                 "only the Pub/Sub API sets it",

@@ -35,6 +35,10 @@ func (p *planner) planSubscriptions() {
 
 func (p *planner) prunesSubscription(ref string) bool {
 	_, isDeclared := p.files.subscriptions[ref]
+	if have := p.have.subscriptions[ref]; have.isCreatedByShareGroup {
+		// The group would create it again at the end of the topic, and skip its backlog.
+		return !isDeclared && p.prunesTopic(have.topic())
+	}
 	return !isDeclared && p.prune.covers(ref)
 }
 

@@ -28,6 +28,9 @@ type subscription struct {
 	signed              bool
 	urlFile, secretFile string
 
+	// A Kafka share group creates its subscriptions by itself, and only those can drop messages.
+	isCreatedByShareGroup, discardsMessages bool
+
 	// These are known only of an existing push subscription.
 	id              model.SubscriptionID
 	secretDigest    []byte
@@ -167,6 +170,8 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	s.ExpireWhenUnusedIn = in.GetExpireWhenUnusedIn().AsDuration()
 	s.breaker = in.GetCircuitBreaker()
 	s.StuckAfter = in.GetStuckAfter().AsDuration()
+	s.isCreatedByShareGroup = in.GetCreatedByShareGroup()
+	s.discardsMessages = in.GetDiscardsMessages()
 	if in.GetExactlyOnceDelivery() {
 		s.ExactlyOnce = model.On
 	}

@@ -33,7 +33,7 @@ func FilterResult(policy auth.Policy, caller auth.Caller, result call.ClientResu
 		rules := policy.RulesOf(caller)
 		r.Names = slices.DeleteFunc(r.Names, func(name string) bool { return !rules.ShowGroup(name) })
 	case *call.ShareBinding:
-		hidePushURL(policy, caller, &r.Subscription)
+		hidePushCredentials(policy, caller, &r.Subscription)
 	case *call.GroupDescription:
 		filterGroup(policy.RulesOf(caller), r)
 	case *call.LookupResult:

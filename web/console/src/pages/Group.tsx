@@ -40,8 +40,9 @@ export function GroupPage({ name }: { name: string }) {
             {!isShareGroup && <ResetOffsetsAction state={current(query)!} />}
             <DeleteAction kind="group" name={name} onDelete={() => client.groups.deleteGroup({ group: name })}>
               <p>
-                This deletes the group with {isShareGroup ? "the subscriptions that it created" : "its committed offsets"}
-                . Stop its consumers first. The topics keep their messages.
+                This deletes the group with{" "}
+                {isShareGroup ? "the subscriptions that it created" : "its committed offsets"}. Stop its consumers
+                first. The topics keep their messages.
               </p>
             </DeleteAction>
           </>

@@ -126,7 +126,7 @@ func (b *book) drained() *book {
 	b.ack(span{1020, 1030}, "m1", 1, 4)
 	b.pull(span{1040, 1050}, "m1", 1, 6, 10)
 	b.ack(span{1060, 1070}, "m1", 1, 10)
-	b.final.Subscriptions = []FinalSubscription{{"t/s", []Cursor{{0, 10}}}}
+	b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, 10}}}}
 	b.final.Drained = true
 	return b
 }
@@ -152,7 +152,7 @@ var correct = map[string]func() *book{
 		b.op(span{1040, 1050}, Op{Nack: &Nack{Subscription: "t/s", Member: "m1", Generation: 1, Offset: 4}})
 		b.ack(span{1060, 1070}, "m1", 1, 10)
 		b.grave()
-		b.final.Subscriptions = []FinalSubscription{{"t/s", []Cursor{{0, 10}}}}
+		b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, 10}}}}
 		b.final.Drained = true
 		return b
 	},
@@ -205,7 +205,7 @@ var correct = map[string]func() *book{
 		b.ack(span{1060, 1070}, "m2", 2, 8).Ack.Cursor = 8
 		b.describe(span{1080, 1090}, 10, 10)
 		b.pull(span{1100, 1110}, "m3", 3, 7, 8).Pull.Messages = nil
-		b.final.Subscriptions = []FinalSubscription{{"t/s", []Cursor{{0, 10}}}}
+		b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, 10}}}}
 		b.final.Drained = true
 		return b
 	},

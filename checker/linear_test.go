@@ -231,6 +231,6 @@ func drawCursor(seed uint64) *book {
 			}
 		}
 	}
-	b.final.Subscriptions = []FinalSubscription{{"t/s", []Cursor{{0, cursor}}}}
+	b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, cursor}}}}
 	return b
 }

@@ -43,7 +43,7 @@ func TestOrderedSubscriptionWithSingleAcks(t *testing.T) {
 		"the cursor goes back":                  {func(b *book) { b.describe(later, 1, 10) }, CursorBack},
 		"the cursor passes an unacked message":  {func(b *book) { b.ackOne(later, "m1", 4).Ack.Cursor = 5 }, SkippedMessage},
 		"so does the final cursor": {func(b *book) {
-			b.final.Subscriptions = []FinalSubscription{{"t/s", []Cursor{{0, 4}}}}
+			b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, 4}}}}
 		}, SkippedMessage},
 		"the former owner acks": {func(b *book) {
 			takeOver(b, 2)

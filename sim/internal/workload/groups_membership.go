@@ -141,8 +141,10 @@ func (x *exchange) check(q call.Client, result call.ClientResult, err *model.Err
 			})
 		}
 	case *call.ListGroups:
-		if err == nil { // the run has no other group
-			x.observe(append(result.(*call.GroupList).Groups, call.GroupSummary{})[0].Generation, groupAdvances, "a list")
+		if err == nil { // the run has no other consumer group
+			isShare := func(g call.GroupSummary) bool { return g.Type == call.GroupShare }
+			listed := slices.DeleteFunc(slices.Clone(result.(*call.GroupList).Groups), isShare)
+			x.observe(append(listed, call.GroupSummary{})[0].Generation, groupAdvances, "a list")
 		}
 	}
 }

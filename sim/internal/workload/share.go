@@ -79,7 +79,8 @@ func (r *Runner) shareSetup() (qs []call.Client) {
 	for number := 1; w.Opts.Load.Share > 0 && (number == 1 || (number == 2 && r.deletesShareGroup())); number++ {
 		r.Counts[shareGraveyard(number)] = 1
 		qs = append(qs, &call.Admin{Request: &call.CreateTopic{Name: shareGraveyard(number), Owner: "sim", Partitions: 1,
-			Settings: model.TopicSettings{Replicas: w.Opts.Topics[0].Replicas, LocalRetentionTime: w.Objects.LocalRetention(0)}}})
+			Settings: model.TopicSettings{Replicas: w.Opts.Topics[0].Replicas,
+				LocalRetentionTime: w.Objects.LocalRetention(0)}}})
 	}
 	return qs
 }

@@ -128,7 +128,8 @@ func (c *shareChecker) recordsOf(r call.PulledRange) (records []*shareDelivery) 
 func (c *shareChecker) checkHolders(d *shareDelivery) {
 	g := c.group
 	// A held record can be settled by a native worker's late ack, by retention or compaction, or by a lower limit.
-	mayBeSettled := g.hasWorker || g.reconfigures || g.run.retains() || g.run.compaction != nil || g.run.World.Deletable > 0
+	mayBeDeleted := g.run.retains() || g.run.compaction != nil || g.run.World.Deletable > 0
+	mayBeSettled := g.hasWorker || g.reconfigures || mayBeDeleted
 	for _, other := range c.locked {
 		if other.generation != d.generation || other.delivery > d.delivery || other.at.Partition != d.at.Partition {
 			continue

@@ -177,6 +177,18 @@ func (s *subscription) confirmsExtension(r *returned, err *model.Error) bool {
 	return err == nil && s.exactlyOnce.wasAckedBy(r)
 }
 
+// checkNotSettledByOthers refuses a nack or an extension of an acked message if its lease had expired before. A share
+// consumer would otherwise be told that its reject or its renewal has taken effect.
+func (s *subscription) checkNotSettledByOthers(r *returned) *model.Error {
+	if !s.exactlyOnce.isShared || s.exactlyOnce.on { // the latter lists such messages instead
+		return nil
+	}
+	if l := s.exactlyOnce.find(r); l == nil || l.settled || !s.partitions[r.partition].isAcked(r.offset) {
+		return nil
+	}
+	return s.overtaken(r.partition, r.offset, r.generation)
+}
+
 func (r *returned) refusal(why call.Refusal) call.RefusedLease {
 	at := call.PartitionOffset{Partition: r.partition, Offset: r.offset}
 	return call.RefusedLease{PartitionOffset: at, Delivery: r.delivery, Why: why}

@@ -31,7 +31,7 @@ func shareGroups(c *cluster) {
 	c.recordLocks()
 	c.lastAttemptAlone()
 	c.discards()
-	c.lateAccept()
+	c.lateAcknowledgements()
 	c.lowerLimit()
 	c.recreatedGroup()
 }
@@ -256,16 +256,22 @@ func (c *cluster) discards() {
 	c.requireDiscards(2, true)
 }
 
-// lateAccept delays an accept until another member has accepted the record.
-func (c *cluster) lateAccept() {
+// lateAcknowledgements delays them until another member has accepted the record.
+func (c *cluster) lateAcknowledgements() {
 	first, second := c.shareSession("a", 0), c.shareSession("b", 0)
 	c.publish(1)
 	held := first.fetchAll()
-	late := first.Acknowledge(first.acksOf(held, sharegroup.Accept), first.now())
-	first.ack(held, sharegroup.Release) // like the end of its lock
+	kinds := []sharegroup.AckType{sharegroup.Accept, sharegroup.Reject, sharegroup.Renew}
+	var late []*sharegroup.Acknowledgement
+	for _, kind := range kinds {
+		late = append(late, first.Acknowledge(first.acksOf(held, kind), first.now()))
+	}
+	c.must(first.Close(first.now(), false)[0]) // like the end of its lock
 	second.ack(second.fetchAll(), sharegroup.Accept)
 	c.disrupt()
-	c.require(first.complete(late) != nil, "two members' accepts of %v were confirmed", held)
+	for i, kind := range kinds {
+		c.require(first.complete(late[i]) != nil, "type %d was confirmed for %v after another member's accept", kind, held)
+	}
 }
 
 // lowerLimit must leave a record with the consumer that holds it. A dead-letter topic then ends the discarding.

@@ -54,7 +54,7 @@ type GroupConfigResult struct {
 // ConfigureGroup is the metadata command that replaces a group's configuration. It also passes the named settings
 // on to the group's subscriptions. Clients send it in an Admin.
 type ConfigureGroup struct {
-	Config model.GroupConfig // the gateway sets Grantor
+	Config model.GroupConfig // the gateway sets Grantor and GrantorGroups
 	// Based is the version of the catalog from which Config was derived. The command is refused with ReasonGroupChanged
 	// if the configuration or one of the subscriptions has changed since.
 	Based uint64
@@ -86,6 +86,7 @@ func CodeGroupConfig(c *wire.Codec, v *model.GroupConfig) {
 	wire.Uint(c, &v.Share.MaxAttempts)
 	wire.String(c, &v.Share.DeadLetterTopic)
 	wire.String(c, &v.Grantor)
+	wire.String(c, &v.GrantorGroups)
 	wire.Uint(c, &v.Changed)
 }
 

@@ -23,6 +23,11 @@ func EmptyShareGroup(name string) call.GroupSummary {
 	return call.GroupSummary{Name: name, Type: call.GroupShare, ProtocolType: shareProtocol, Protocol: ShareAssignor}
 }
 
+// NotAConsumerGroup is the error for a consumer group's request that names a share group.
+func NotAConsumerGroup(name string) *model.Error {
+	return model.Errorf(model.NotFound, "group %q is a share group, not a consumer group", name)
+}
+
 // checkType refuses a request for a share group if the name belongs to a consumer group, and the other way around.
 func (g *consumerGroup) checkType(wantsShare bool) *model.Error {
 	isUnused := g.round == 0 && len(g.offsets) == 0
@@ -30,7 +35,7 @@ func (g *consumerGroup) checkType(wantsShare bool) *model.Error {
 	case isShare == wantsShare || isUnused:
 		return nil
 	case isShare:
-		return model.Errorf(model.NotFound, "group %q is a share group, not a consumer group", g.Name)
+		return NotAConsumerGroup(g.Name)
 	}
 	return model.Errorf(model.NotFound, "group %q is a consumer group, not a share group", g.Name)
 }

@@ -24,6 +24,17 @@ func (g *Gateway) consumerGroup(rq *request, c call.GroupCall) {
 		g.reply(rq, nil, g.noLeader(coordinator, 0))
 		return
 	}
+	if !startsConsumerGroup(c) || checkNoShareGroup(g.h.Catalog(), c.GroupName()) == nil {
+		routeGroupCall(g, rq, coordinator, c)
+		return
+	}
+	look := func(catalog model.Catalog) (struct{}, *model.Error) {
+		return struct{}{}, checkNoShareGroup(catalog, c.GroupName())
+	}
+	fresh(g, rq, look, func(struct{}) { routeGroupCall(g, rq, coordinator, c) })
+}
+
+func routeGroupCall(g *Gateway, rq *request, coordinator model.GroupID, c call.GroupCall) {
 	switch c := c.(type) {
 	case *call.CommitOffsets:
 		g.withTopics(rq, func() { g.commitOffsets(rq, coordinator, c) })

@@ -45,6 +45,25 @@ func bindShareGroup(g *Gateway, rq *request, c *call.BindShareGroup) {
 	})
 }
 
+// startsConsumerGroup reports whether a call can create a consumer group at its coordinator.
+func startsConsumerGroup(c call.GroupCall) bool {
+	switch c := c.(type) {
+	case *call.JoinGroup, *call.CommitOffsets:
+		return true
+	case *call.ConsumerHeartbeat:
+		return !c.Share && c.Generation == call.JoinEpoch
+	}
+	return false
+}
+
+// checkNoShareGroup keeps the name of a share group that its coordinator may not know.
+func checkNoShareGroup(catalog model.Catalog, name string) *model.Error {
+	if len(model.ShareCatalogOf(catalog).ShareSubscriptions(name)) == 0 {
+		return nil
+	}
+	return consumergroup.NotAConsumerGroup(name)
+}
+
 // askForGroup runs then with the coordinator's description of a group, or with nil if that has none.
 func askForGroup(g *Gateway, rq *request, c *call.GetGroup, then func(*call.GroupDescription)) {
 	coordinator := call.GroupCoordinator(c.Group, call.CountCoordinators(g.h.Catalog()))

@@ -96,7 +96,8 @@ func groupConfigBytes(c *model.GroupConfig) int {
 	if len(c.Values) == 0 && c.Share == (model.ShareSettings{}) {
 		return 0 // it is not stored
 	}
-	return overheadBytes + len(c.Name) + len(c.Grantor) + len(c.Share.DeadLetterTopic) + labelBytes(c.Values)
+	grantorBytes := len(c.Grantor) + len(c.GrantorGroups)
+	return overheadBytes + len(c.Name) + grantorBytes + len(c.Share.DeadLetterTopic) + labelBytes(c.Values)
 }
 
 // configureGroup changes the configuration and all subscriptions, or nothing.
@@ -106,7 +107,8 @@ func (s *state) configureGroup(r *call.ConfigureGroup) *model.Error {
 		return groupChanged(old.Name)
 	}
 	if !r.SetsDeadLetterTopic {
-		next.Share.DeadLetterTopic, next.Grantor = old.Share.DeadLetterTopic, old.Grantor
+		next.Share.DeadLetterTopic = old.Share.DeadLetterTopic
+		next.Grantor, next.GrantorGroups = old.Grantor, old.GrantorGroups
 	} else if name := next.Share.DeadLetterTopic; name != "" {
 		if t, exists := s.Topic(name); !exists || t.Detached {
 			return model.TopicNotFound(s, name)

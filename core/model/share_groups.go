@@ -34,7 +34,9 @@ type GroupConfig struct {
 	Share  ShareSettings
 	// Grantor is the principal that has chosen Share.DeadLetterTopic. It is empty for an admin.
 	Grantor string
-	Changed uint64 // the catalog version of the last change
+	// GrantorGroups is an auth.Groups with the grantor's groups that had rules at that time.
+	GrantorGroups string
+	Changed       uint64 // the catalog version of the last change
 }
 
 // ShareSettings is the part of a group's configuration that its subscriptions take. Zero values mean Kafka's defaults.

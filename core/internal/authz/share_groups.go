@@ -59,15 +59,18 @@ func (k checker) bindShareGroup(c *call.BindShareGroup) *model.Error {
 	if err := k.need(auth.Consume, c.Topic); err != nil {
 		return err
 	}
-	// Somebody must be able to copy the messages to the dead-letter topic: the caller, or whoever has chosen it.
+	// Dead letters are copies, so whoever has chosen their topic must be allowed to read the messages.
 	config := model.ShareCatalogOf(k.catalog).GroupConfig(c.Group)
-	grantorRules := auth.PolicyOf(k.catalog).RulesOf(auth.Caller{Principal: config.Grantor,
-		Kafka: auth.KafkaNeeds{Topic: auth.KafkaRead}})
-	if config.Grantor == "" || grantorRules.Allow(auth.Consume, c.Topic) || k.mayPublish(config.Share.DeadLetterTopic) {
+	grantor := auth.Caller{Principal: config.Grantor, Groups: auth.Groups(config.GrantorGroups),
+		Kafka: auth.KafkaNeeds{Topic: auth.KafkaRead}}
+	if config.Grantor == "" || auth.PolicyOf(k.catalog).RulesOf(grantor).Allow(auth.Consume, c.Topic) {
 		return nil
 	}
-	return model.Errorf(model.PermissionDenied, "the dead-letter topic of group %q was set by principal %q, "+
-		"which lacks the consume permission on %q", c.Group, config.Grantor, c.Topic)
+	err := model.Errorf(model.PermissionDenied, "the dead-letter topic of group %q was set by principal %q, which lacks "+
+		"the consume permission on this topic; grant that, or set errors.deadletterqueue.topic.name again",
+		c.Group, config.Grantor)
+	err.Field = "dead_letter_topic"
+	return err
 }
 
 // mayPublish also counts the Kafka ACLs that the request itself does not need.
@@ -146,9 +149,9 @@ func OwnGroupConfig(policy auth.Policy, caller auth.Caller, c call.Client) call.
 		return c
 	}
 	r = new(*r)
-	r.Config.Grantor = ""
+	r.Config.Grantor, r.Config.GrantorGroups = "", ""
 	if r.Config.Share.DeadLetterTopic != "" && !policy.RulesOf(caller).Allow(auth.Admin, "") {
-		r.Config.Grantor = caller.Principal
+		r.Config.Grantor, r.Config.GrantorGroups = caller.Principal, string(policy.ViewerOf(caller).Groups)
 	}
 	return &call.Admin{Request: r}
 }

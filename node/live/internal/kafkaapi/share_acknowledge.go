@@ -48,6 +48,10 @@ func (ts *shareTopics) topic(id uuid) *shareTopic {
 	return ts.byID[id]
 }
 
+func (ts *shareTopics) has(id uuid, number model.Partition) bool {
+	return ts.byID[id] != nil && ts.byID[id].byNumber[number] != nil
+}
+
 func (t *shareTopic) partition(number model.Partition) *sharePartition {
 	if t.byNumber[number] == nil {
 		t.byNumber[number] = &sharePartition{number: number}

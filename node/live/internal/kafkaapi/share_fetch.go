@@ -28,6 +28,8 @@ const (
 	sharePause = 50 * time.Millisecond
 	// maxShareWatches bounds the topics that one fetch waits for at a time. It polls the others.
 	maxShareWatches = maxParallel
+	// maxUnnamedErrors bounds a response's errors for partitions that are only in the session, and not in the request.
+	maxUnnamedErrors = 1000
 )
 
 // shareFetcher builds one ShareFetch response.
@@ -39,6 +41,7 @@ type shareFetcher struct {
 	deadline time.Time
 
 	recordsLeft, bytesLeft int
+	unnamedErrors          int
 	hasRecords             bool
 	wasWoken               bool          // see watch
 	lock                   time.Duration // the shortest of the subscriptions
@@ -161,18 +164,23 @@ func (f *shareFetcher) bindAll(group string, topics []sharesession.Topic) (sourc
 // bindError does not reveal the name of a topic ID to a caller that may not use the topic.
 func bindError(topic topicRef, err *model.Error) *kafka.Error {
 	switch {
+	case isUnusable(err):
+		return &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 	case err.Code == model.PermissionDenied:
 		return kafka.Errorf(kafka.TopicAuthorizationFailed, "the principal may not consume the topic or its subscription")
 	case err.Reason == call.ReasonInconsistentProtocol:
 		return &kafka.Error{Code: kafka.GroupIDNotFound, Message: err.Message}
-	case isUnusable(err):
-		return &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 	}
 	return &kafka.Error{Code: topic.code(kafka.ReadCode(err), err), Message: err.Message}
 }
 
 func (f *shareFetcher) failSource(s shareSource, err *kafka.Error) {
 	for _, number := range s.partitions {
+		if !f.topics.has(s.id, number) {
+			if f.unnamedErrors++; f.unnamedErrors > maxUnnamedErrors {
+				continue // the client refreshes its metadata because of the others
+			}
+		}
 		if p := f.topics.topic(s.id).partition(number); p.acquired == nil {
 			p.fetchErr = err
 		}

@@ -308,3 +308,32 @@ func TestAHeartbeatKeepsAConsumerInItsSubscription(t *testing.T) {
 		return len(members) == 1 && members[0].GetLastSeen().AsTime().Sub(fetched) > 200*time.Millisecond
 	})
 }
+
+func TestAShareGroupWithoutMembersKeepsItsName(t *testing.T) {
+	c := start(t, 1)
+	c.shareMember("a", 0).acquire(0) // it creates the subscription, and the coordinator knows nothing of it
+	commit := &kmsg.OffsetCommitRequest{Version: 8, Group: "g", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+		{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}}
+	code := call[*kmsg.OffsetCommitResponse](c.conn, commit).Topics[0].Partitions[0].ErrorCode
+	equal(t, "a commit", kafka.Code(code), kafka.GroupIDNotFound)
+	joined := call[*kmsg.ShareGroupHeartbeatResponse](c.conn, kafkatest.ShareJoin("g", "a", "t"))
+	equal(t, "a share consumer's join", joined.ErrorCode, 0)
+}
+
+func TestAShareSessionAndItsResponsesAreBounded(t *testing.T) {
+	m := start(t, 1).shareMember("a")
+	m.topic[15]++ // no topic has this ID
+	const step = 20_000
+	for first := int32(0); ; first += step {
+		m.partitions = nil
+		for p := range int32(step) {
+			m.partitions = append(m.partitions, first+p)
+		}
+		resp := call[*kmsg.ShareFetchResponse](m.conn, m.request(0))
+		if first == 100_000 {
+			equal(t, "a session beyond the limit", kafka.Code(resp.ErrorCode), kafka.ShareSessionLimitReached)
+			return
+		}
+		equal(t, "the errors in a response", len(resp.Topics[0].Partitions), step+min(int(first), 1000))
+	}
+}

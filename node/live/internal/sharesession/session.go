@@ -20,6 +20,12 @@ const (
 	runBytes       = 128
 )
 
+// The limits of one session, which bound the work of each of its fetches.
+const (
+	maxTopics     = 10_000
+	maxPartitions = 100_000
+)
+
 // TopicID is a topic's ID in the Kafka protocol.
 type TopicID = [16]byte
 
@@ -61,6 +67,14 @@ func (s *Session) bytes() int {
 	return n
 }
 
+func (s *Session) isTooLarge() bool {
+	partitions := 0
+	for _, t := range s.topics {
+		partitions += len(t.Partitions)
+	}
+	return len(s.topics) > maxTopics || partitions > maxPartitions
+}
+
 func (s *Session) forgetPartitions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +95,7 @@ func (s *Session) Update(changes []Change) ([]Topic, *kafka.Error) {
 		s.change(c)
 	}
 	// The charge may exceed the budget because of records, which must not keep the member from acknowledging them.
-	if growth := s.bytes() - s.memory.Bytes(); growth > 0 && !s.memory.Take(growth) {
+	if growth := s.bytes() - s.memory.Bytes(); s.isTooLarge() || (growth > 0 && !s.memory.Take(growth)) {
 		for _, t := range s.topics {
 			t.Partitions = nil
 		}

@@ -18,7 +18,7 @@ var (
 
 	// ErrNoRoom refuses a session, or further partitions of one.
 	ErrNoRoom = kafka.Errorf(kafka.ShareSessionLimitReached,
-		"this node has no memory for a larger share session, or this client has its share")
+		"the share session is too large, this node has no memory for it, or this client has its share")
 )
 
 // Key identifies a session. Principal is empty if authentication is off.

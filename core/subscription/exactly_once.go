@@ -81,7 +81,7 @@ func (e *exactlyOnce) update(setting exactlyOnceSetting) {
 
 // record adds a lease that has ended. The command must call trim after its last one.
 func (e *exactlyOnce) record(l endedLease) {
-	if !(e.on || e.isShared) || l.delivery <= e.forgotten {
+	if (!e.on && !e.isShared) || l.delivery <= e.forgotten {
 		return
 	}
 	i, _ := slices.BinarySearchFunc(e.ended, l, compareEnded)

@@ -171,10 +171,6 @@ func (g *shareLoad) operatorsSubscription() *call.CreateSubscriptionCall {
 	return &call.CreateSubscriptionCall{Topic: g.topic, Name: model.ShareSubscriptionName(g.ref.Group), Settings: s}
 }
 
-func (g *shareLoad) subscriptionRef() string {
-	return (&call.BindShareGroup{GroupRef: g.ref, Topic: g.topic}).Subscription()
-}
-
 func (g *shareLoad) startMembers() {
 	if g.stopped {
 		return

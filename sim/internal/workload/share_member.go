@@ -72,9 +72,9 @@ func (m *shareMember) accept(a *call.ConsumerAssignment, sent time.Duration) {
 
 func (m *shareMember) fail(err *model.Error) {
 	w := m.run.World
-	switch code := kafka.GroupCode(err); {
-	case code == kafka.CoordinatorNotAvailable:
-	case code == kafka.UnknownMemberID || code == kafka.FencedMemberEpoch:
+	switch code := kafka.GroupCode(err); code {
+	case kafka.CoordinatorNotAvailable:
+	case kafka.UnknownMemberID, kafka.FencedMemberEpoch:
 		m.run.probe("share member evicted")
 		if m.isMemberSince(w.Loop.Now) {
 			w.Violate(shareMembership, "%s got %v only %v after a successful heartbeat", m.ref.Member, err,

@@ -94,6 +94,15 @@ func TestConsumerProtocolFromJoinToLag(t *testing.T) {
 	commit := kafkatest.Commit("g", "t", 1, 1)
 	commit.Version, commit.MemberID, commit.Generation = 9, "m", heartbeat.MemberEpoch
 	equal(t, "commit", call[*kmsg.OffsetCommitResponse](c.conn, commit).Topics[0].Partitions[0].ErrorCode, 0)
+	fetchAs := func(member *string, epoch int32) kafka.Code {
+		req := &kmsg.OffsetFetchRequest{Version: 9,
+			Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberID: member, MemberEpoch: epoch}}}
+		return kafka.Code(call[*kmsg.OffsetFetchResponse](c.conn, req).Groups[0].ErrorCode)
+	}
+	equal(t, "offsets for an admin client", fetchAs(nil, -1), kafka.None)
+	equal(t, "for the member", fetchAs(new("m"), heartbeat.MemberEpoch), kafka.None)
+	equal(t, "for an earlier epoch", fetchAs(new("m"), heartbeat.MemberEpoch-1), kafka.StaleMemberEpoch)
+	equal(t, "for another member", fetchAs(new("other"), heartbeat.MemberEpoch), kafka.UnknownMemberID)
 
 	got := must(c.native.GetGroup(t.Context(), "g"))
 	g := got.GetGroup()

@@ -15,6 +15,9 @@ import (
 // maxFetchedOffsets bounds the offsets that one OffsetFetch reads, over all its groups.
 const maxFetchedOffsets = 1 << 20
 
+// offsetsWithMember is the first version of OffsetFetch that can name a member.
+const offsetsWithMember = 9
+
 var errTooManyOffsets = model.Invalid("groups", "have too many offsets for one response")
 
 func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
@@ -33,6 +36,9 @@ func (r *request) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFet
 		answered[g.Group] = true
 		f := offsetFetcher{request: r, byID: req.Version >= offsetsByID, wanted: g.Topics}
 		f.out.Group = g.Group
+		if req.Version >= offsetsWithMember && (g.MemberID != nil || g.MemberEpoch >= 0) {
+			f.sender = &call.GroupMemberRef{Member: orEmpty(g.MemberID), Generation: g.MemberEpoch}
+		}
 		if room > 0 {
 			f.read()
 		} else {
@@ -80,6 +86,7 @@ type offsetFetcher struct {
 	*request
 	byID   bool
 	wanted []kmsg.OffsetFetchRequestGroupTopic // nil: all
+	sender *call.GroupMemberRef                // nil: not a member
 
 	topics      []topicRef // of wanted; err is also set for a denied one
 	offsets     []call.GroupOffset
@@ -115,13 +122,16 @@ func (f *offsetFetcher) read() {
 }
 
 func (f *offsetFetcher) readOffsets() {
-	c := &call.GetGroup{GroupRef: call.GroupRef{Group: f.out.Group}, Offsets: true}
+	c := &call.GetGroup{GroupRef: call.GroupRef{Group: f.out.Group}, Offsets: true, Members: f.sender != nil}
 	for _, t := range f.topics {
 		if t.err == nil {
 			c.Topics = append(c.Topics, t.name)
 		}
 	}
 	group, err := submit[*call.GroupDescription](f.ctx, f.request, c, 0)
+	if err == nil && f.sender != nil {
+		err = checkMemberEpoch(group, f.sender)
+	}
 	switch {
 	case err == nil:
 		f.offsets, f.err = group.Offsets, nil
@@ -131,6 +141,27 @@ func (f *offsetFetcher) readOffsets() {
 	default:
 		f.err = err
 	}
+}
+
+// checkMemberEpoch requires the current epoch, unlike a commit. As in Kafka, a classic group checks nothing.
+func checkMemberEpoch(g *call.GroupDescription, sender *call.GroupMemberRef) *model.Error {
+	if g.Type != call.GroupConsumer {
+		return nil
+	}
+	at := slices.IndexFunc(g.Members, func(m call.GroupMember) bool { return m.ID == sender.Member })
+	var reason model.Reason
+	switch {
+	case at < 0:
+		reason = call.ReasonUnknownMember
+	case g.Consumers[at].Epoch == sender.Generation:
+		return nil
+	case g.Consumers[at].Type == call.GroupClassic:
+		reason = call.ReasonIllegalGeneration
+	default:
+		reason = call.ReasonStaleEpoch
+	}
+	return model.Reasoned(model.FailedPrecondition, reason, 0, "consumer group %q has no member %q with epoch %d",
+		g.Name, sender.Member, sender.Generation)
 }
 
 // response reports a permanent failure in every partition too. A client that took it for a missing offset would

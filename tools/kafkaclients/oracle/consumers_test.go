@@ -206,7 +206,8 @@ func (s *consumerSide) joinClassic() string {
 
 func (s *consumerSide) heartbeatClassic() string {
 	m := &s.slots[classicSlot]
-	req := &kmsg.HeartbeatRequest{Version: 3, Group: s.group, MemberID: m.id, Generation: m.epoch}
+	req := &kmsg.HeartbeatRequest{Version: 3, Group: s.group, MemberID: m.id, Generation: m.epoch,
+		InstanceID: instanceOf(classicSlot)}
 	return codeName(s.call(req).(*kmsg.HeartbeatResponse).ErrorCode)
 }
 
@@ -215,6 +216,21 @@ func (s *consumerSide) commit(slot int, partition int32, epochChange int32) stri
 	req := kafkatest.Commit(s.group, s.topic("a"), partition, 1)
 	req.Version, req.MemberID, req.Generation = 9, m.id, m.epoch+epochChange
 	return codeName(s.call(req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+}
+
+func (s *consumerSide) fetchOffsets(slot int, epochChange int32) string {
+	m := &s.slots[slot]
+	req := &kmsg.OffsetFetchRequest{Version: 9,
+		Groups: []kmsg.OffsetFetchRequestGroup{{Group: s.group, MemberID: &m.id, MemberEpoch: m.epoch + epochChange}}}
+	return codeName(s.call(req).(*kmsg.OffsetFetchResponse).Groups[0].ErrorCode)
+}
+
+// replaceClassic joins with the classic member's instance ID, as the delayed request of a killed process would.
+func (s *consumerSide) replaceClassic() string {
+	req := kafkatest.ConsumerJoin(s.group, "late", s.topic("a"))
+	req.InstanceID = instanceOf(classicSlot)
+	joined := codeName(s.send(req).ErrorCode)
+	return joined + " " + s.heartbeatClassic()
 }
 
 func (s *consumerSide) describe() kmsg.ConsumerGroupDescribeResponseGroup {
@@ -312,6 +328,9 @@ func (q *consumerSequence) run() {
 			q.stepConsumer(slot)
 		}
 	}
+	if q.theirs.slots[classicSlot].id != "" {
+		q.both("replace the classic member", (*consumerSide).replaceClassic)
+	}
 }
 
 func (q *consumerSequence) stepClassic() {
@@ -332,6 +351,8 @@ func (q *consumerSequence) commit(slot int) {
 	if q.theirs.slots[slot].epoch+change > 0 {
 		q.both(fmt.Sprint("commit ", slot, " a", partition, " ", change),
 			func(s *consumerSide) string { return s.commit(slot, partition, change) })
+		q.both(fmt.Sprint("fetch offsets ", slot, " ", change),
+			func(s *consumerSide) string { return s.fetchOffsets(slot, change) })
 	}
 }
 
@@ -426,6 +447,7 @@ func (p *pair) compareConsumers(t *testing.T, count int, firstSeed uint64) {
 			defer q.theirs.cleanUp()
 			defer q.ours.cleanUp()
 			q.run()
+			t.Logf("%d steps, the last being %.80s", len(q.history), q.history[len(q.history)-1])
 		})
 	}
 }

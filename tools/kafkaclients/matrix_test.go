@@ -40,7 +40,7 @@ var (
 var needHandshake0 = []string{"kafka-python-2.0", "sarama-1.38"}
 
 // needVersion6 are the clients that cannot fall back to the classic group protocol.
-var needVersion6 = []string{"java-848", "confluent-848"}
+var needVersion6 = []string{"java-848", "confluent-848", "java-share", "confluent-share", "franz-go-share"}
 
 // matrix is a build of the command matrix and its clients.
 type matrix struct {
@@ -90,6 +90,7 @@ func (m matrix) runSample(t *testing.T) {
 		"java":           {"exec", "java", "--seeds", "1"},
 		"confluent":      {"exec", "confluent", "--seeds", "3"},
 		"franz-go":       {"exec", "franz-go", "--seeds", "4"},
+		"franz-go-share": {"exec", "franz-go-share", "--seeds", "2"},
 		"librdkafka-2.6": {"run", "-bin", "../../bin/tapedeck", "-fault", "stop", "-limit", "40s", "librdkafka-2.6"},
 	}
 	m.runAll(t, runs, len(runs))
@@ -128,7 +129,8 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 		cannotStart := func(client string) bool {
 			startsAtRelease := fault == "upgrade" || fault == "rollback"
 			loginFails := isSecured && slices.Contains(needHandshake0, client)
-			return startsAtRelease && (loginFails || slices.Contains(needVersion6, client))
+			lacksOffsets := fault == "recover" && strings.HasSuffix(client, "-share")
+			return lacksOffsets || startsAtRelease && (loginFails || slices.Contains(needVersion6, client))
 		}
 		if able := slices.DeleteFunc(slices.Clone(clients), cannotStart); len(able) > 0 {
 			runs[name] = append(args, able...)

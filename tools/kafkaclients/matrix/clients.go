@@ -3,6 +3,7 @@ package main
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // promise is what a producer's settings guarantee with Kafka, while nodes fail but lose no data.
@@ -61,7 +62,7 @@ var (
 )
 
 // promises has the producers of each client. A name without a version stands for the newest one. With the
-// suffix -848, its consumers have group.protocol=consumer.
+// suffix -848, its consumers have group.protocol=consumer, and with -share they are share consumers.
 var promises = map[string]map[string]promise{
 	"java":           idempotentByDefault,
 	"java-3.6":       idempotentByDefault,
@@ -75,6 +76,9 @@ var promises = map[string]map[string]promise{
 	"java-848":         idempotentByDefault,
 	"confluent-848":    librdkafkaPromises,
 	"franz-go-848":     idempotentByDefault,
+	"java-share":       idempotentByDefault,
+	"confluent-share":  librdkafkaPromises,
+	"franz-go-share":   idempotentByDefault,
 	"kafkajs": {defaultProducer: atLeastOnce.fewRetries(), idempotentProducer: exactlyOnce.fewRetries(),
 		serialProducer: inOrder.fewRetries()},
 	"sarama": {defaultProducer: atLeastOnce.leaderOnly(), idempotentProducer: exactlyOnce.fewRetries(),
@@ -89,5 +93,7 @@ var promises = map[string]map[string]promise{
 }
 
 func isNative(client string) bool { return client == nativeClient || client == releasedCLI }
+
+func usesShareGroups(client string) bool { return strings.HasSuffix(client, "-share") }
 
 func kafkaClients() []string { return slices.DeleteFunc(slices.Sorted(maps.Keys(promises)), isNative) }

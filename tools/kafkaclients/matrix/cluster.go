@@ -108,7 +108,8 @@ func (r *processRun) startTapedeck(ctx context.Context) (variables map[string]st
 }
 
 func (r *processRun) startKafka(ctx context.Context) (variables map[string]string, _ error) {
-	nodes, err := realkafka.StartCluster(ctx, r.stage, nodeCount, "min.insync.replicas=2")
+	nodes, err := realkafka.StartCluster(ctx, r.stage, nodeCount, "min.insync.replicas=2",
+		"share.coordinator.state.topic.min.isr=2")
 	for i, n := range nodes {
 		r.nodes = append(r.nodes, node{process: n, name: nodeName(i), broker: n.Address})
 	}

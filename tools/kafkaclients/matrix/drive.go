@@ -11,6 +11,7 @@ import (
 
 const (
 	intervalVariable     = "MATRIX_INTERVAL_MS"
+	protocolVariable     = "MATRIX_GROUP_PROTOCOL"
 	defaultInterval      = 100 * time.Millisecond
 	serialRequestTimeout = 3 * time.Second
 	staticSessionTimeout = 10 * time.Second

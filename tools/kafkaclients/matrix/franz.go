@@ -35,11 +35,14 @@ func (franzDriver) produce(role string, records <-chan record) error {
 }
 
 func (franzDriver) consume(role string) error {
+	if os.Getenv(protocolVariable) == "share" {
+		return consumeShared(role)
+	}
 	options := []kgo.Opt{kgo.ConsumerGroup(own.groupID(role)), kgo.ConsumeTopics(own.topicsOf(role)...)}
 	if role == staticMember {
 		options = append(options, kgo.InstanceID(role), kgo.SessionTimeout(staticSessionTimeout))
 	}
-	if os.Getenv("MATRIX_GROUP_PROTOCOL") == "consumer" {
+	if os.Getenv(protocolVariable) == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
 		options = append(options, checkOwners(role)...)
 	}

@@ -12,6 +12,7 @@
 // If MATRIX_WORKAROUNDS is "off", the driver does without the advice of docs/guides/kafka.md.
 // If MATRIX_GROUP_PROTOCOL is "consumer", its consumers use that protocol, whose sessions last 45 s. A member then also
 // gives up if it is asked to revoke a partition that another member of the process has been given meanwhile.
+// If it is "share", they are share consumers; see share.go.
 //
 // A driver runs the roles that MATRIX_ROLES lists, and one more for each line of standard input. Each role has a
 // client of its own:
@@ -32,6 +33,8 @@
 //	flushed ROLE COUNT              all COUNT records have an outcome
 //	read GROUP PARTITION OFFSET PAYLOAD
 //	archived GROUP PARTITION OFFSET PAYLOAD   a record of the topic "archive"
+//	held GROUP PARTITION OFFSET     a share consumer releases or renews the record, instead of reading it
+//	settled GROUP PARTITION OFFSET  the broker has confirmed that a record is accepted or rejected
 //	fatal ROLE ERROR                the client has given up
 //
 // Under tapedeck-sim exec, the role static runs as an --app, so that faults kill it. It appends its lines to

@@ -47,6 +47,7 @@ type observed struct {
 	ackedEnds streamEnds
 	readEnds  map[string]streamEnds // by group
 	quiet     map[string]quietReads // by group
+	settled   map[groupPosition]bool
 	// problems need no log to be recognized.
 	problems []string
 }
@@ -61,6 +62,7 @@ func newObserved() *observed {
 		ackedEnds: streamEnds{},
 		readEnds:  map[string]streamEnds{},
 		quiet:     map[string]quietReads{},
+		settled:   map[groupPosition]bool{},
 	}
 	o.addGroup(dynamicGroup)
 	o.addGroup(staticGroup)
@@ -114,8 +116,13 @@ func (o *observed) add(line string) bool {
 		if earlier, ok := o.reads[group][at]; ok && earlier != r.String() {
 			o.problems = append(o.problems, fmt.Sprintf("group %s read both %q and %q at %v", group, earlier, r, at))
 		}
+		o.checkUnsettled(group, at)
 		o.reads[group][at] = r.String()
 		o.readEnds[group].add(r)
+	case scans("held %s %d %d", &group, &at.partition, &at.offset):
+		o.checkUnsettled(group, at)
+	case scans("settled %s %d %d", &group, &at.partition, &at.offset):
+		o.settled[groupPosition{group, at}] = true
 	case scans("archived %s %d 0 "+seedRole+" %d", &group, &at.partition, &r.number) && int(at.partition) == r.number:
 		o.archived[at.partition] = true
 	default:

@@ -59,6 +59,8 @@ func parseOptions(args []string) (o options, _ error) {
 		return o, errors.New("give either -bin or -kafka")
 	case o.kafka && needsTapedeck:
 		return o, errors.New("-kafka has no upgrades, recoveries, object store, security or native clients")
+	case f.recovers && slices.ContainsFunc(o.clients, usesShareGroups):
+		return o, errors.New("the fault recover checks committed offsets, which share groups do not have")
 	case needsRelease && o.old == "":
 		return o, errors.New("an upgrade and the client cli need -old")
 	}

@@ -32,27 +32,29 @@ func seedTopic(ctx context.Context, topic string, count int) error {
 
 // commitStart makes the groups of some roles start after the seed records, and at the start of the archive.
 func (t *trial) commitStart(ctx context.Context, roles []string) error {
-	n := t.names
 	kafka, err := connectFranz()
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
 	for _, role := range roles {
-		var offsets kadm.Offsets
-		for partition := range int32(t.partitions) {
-			offsets.AddOffset(n.topic(), partition, firstOffset, -1)
-		}
-		if role == archiveReader {
-			for partition := range int32(archivePartitions) {
-				offsets.AddOffset(archiveTopic, partition, 0, -1)
-			}
-		}
-		if err := kadm.NewClient(kafka).CommitAllOffsets(ctx, n.groupID(role), offsets); err != nil {
+		if err := kadm.NewClient(kafka).CommitAllOffsets(ctx, t.names.groupID(role), t.startOffsets(role)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (t *trial) startOffsets(role string) (offsets kadm.Offsets) {
+	for partition := range int32(t.partitions) {
+		offsets.AddOffset(t.names.topic(), partition, firstOffset, -1)
+	}
+	if role == archiveReader {
+		for partition := range int32(archivePartitions) {
+			offsets.AddOffset(archiveTopic, partition, 0, -1)
+		}
+	}
+	return offsets
 }
 
 // createSubscriptions is commitStart for a native client.

@@ -69,8 +69,11 @@ func (t *trial) prepare(ctx context.Context, lateRoles []string) error {
 		return err
 	}
 	setStart := t.commitStart
-	if isNative(t.client) {
+	switch {
+	case isNative(t.client):
 		setStart = t.createSubscriptions
+	case usesShareGroups(t.client):
+		setStart = t.createShareGroups
 	}
 	if err := setStart(ctx, append([]string{dynamicMember, staticMember}, lateRoles...)); err != nil {
 		return err
@@ -136,6 +139,9 @@ func (t *trial) finish(ctx context.Context) error {
 		promised = promisesOfKafka(promised)
 	}
 	t.violations = judge(promised, t.observed, log)
+	if usesShareGroups(t.client) {
+		t.violations = append(t.violations, judgeSettlements(t.observed)...)
+	}
 	return err
 }
 
@@ -175,10 +181,14 @@ func (t *trial) awaitGroups(ctx context.Context, log topicLog) error {
 		}
 		return count
 	}
-	for !haveReadAll(t.observed, log) {
+	isDone := haveReadAll
+	if usesShareGroups(t.client) {
+		isDone = haveReadEach
+	}
+	for !isDone(t.observed, log) {
 		before := countReads()
 		err := t.await(ctx, stepTimeout, func() bool { return countReads() > before })
-		if err != nil && isTapedeck() && !isNative(t.client) {
+		if err != nil && isTapedeck() && !isNative(t.client) && !usesShareGroups(t.client) {
 			fmt.Print(describeGroups(ctx, t.names))
 		}
 		if err != nil {

@@ -37,6 +37,9 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
 log.dirs=%[5]s
 offsets.topic.replication.factor=%[6]d
 offsets.topic.num.partitions=%[6]d
+share.coordinator.state.topic.replication.factor=%[6]d
+share.coordinator.state.topic.num.partitions=%[6]d
+share.coordinator.state.topic.min.isr=1
 group.initial.rebalance.delay.ms=0
 `
 

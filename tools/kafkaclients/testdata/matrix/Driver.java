@@ -21,12 +21,12 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** The matrix's driver for Java. The command matrix describes the roles and the output. */
 public final class Driver {
-  private static final String PREFIX = System.getenv().getOrDefault("MATRIX_PREFIX", "");
+  static final String PREFIX = System.getenv().getOrDefault("MATRIX_PREFIX", "");
   private static final String TOKEN = System.getenv().getOrDefault("MATRIX_TOKEN", "");
   private static final int INTERVAL_MS =
       Integer.parseInt(System.getenv().getOrDefault("MATRIX_INTERVAL_MS", "100"));
-  private static final String TOPIC = PREFIX + "matrix";
-  private static final String ARCHIVE = "archive";
+  static final String TOPIC = PREFIX + "matrix";
+  static final String ARCHIVE = "archive";
   private static final Set<String> PRODUCERS = Set.of("default", "idempotent", "serial");
   private static final Map<String, Map<String, Object>> SETTINGS =
       Map.of(
@@ -46,14 +46,23 @@ public final class Driver {
 
   /** Runs the roles until the process is killed. */
   public static void main(String[] args) {
+    runRoles(Driver::consume);
+  }
+
+  /** Runs a consumer until it fails. */
+  interface Member {
+    void consume(String group, Map<String, Object> settings) throws InterruptedException;
+  }
+
+  static void runRoles(Member member) {
     for (String role : System.getenv("MATRIX_ROLES").split(",")) {
-      new Thread(() -> run(role)).start();
+      new Thread(() -> run(role, member)).start();
     }
-    new Scanner(System.in).forEachRemaining(role -> new Thread(() -> run(role)).start());
+    new Scanner(System.in).forEachRemaining(role -> new Thread(() -> run(role, member)).start());
     INPUT_ENDED.countDown();
   }
 
-  private static void run(String role) {
+  private static void run(String role, Member member) {
     Map<String, Object> settings = new HashMap<>(SETTINGS.getOrDefault(role, Map.of()));
     settings.put("bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
     if (!TOKEN.isEmpty()) {
@@ -70,7 +79,7 @@ public final class Driver {
       if (PRODUCERS.contains(role)) {
         produce(role, settings);
       } else {
-        consume(role.equals("member") ? "dynamic" : role, settings);
+        member.consume(role.equals("member") ? "dynamic" : role, settings);
       }
     } catch (InterruptedException | RuntimeException error) {
       say("fatal " + role + " " + error);
@@ -123,15 +132,22 @@ public final class Driver {
   private static void poll(String group, Map<String, Object> settings) {
     StringDeserializer text = new StringDeserializer();
     try (var consumer = new KafkaConsumer<>(settings, text, text)) {
-      List<String> topics = group.equals(ARCHIVE) ? List.of(ARCHIVE, TOPIC) : List.of(TOPIC);
-      consumer.subscribe(topics, new OwnerCheck(group));
+      consumer.subscribe(topicsOf(group), new OwnerCheck(group));
       while (true) {
         for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
-          String verb = r.topic().equals(ARCHIVE) ? "archived " : "read ";
-          say(verb + group + " " + r.partition() + " " + r.offset() + " " + r.value());
+          sayRead(group, r);
         }
       }
     }
+  }
+
+  static List<String> topicsOf(String group) {
+    return group.equals(ARCHIVE) ? List.of(ARCHIVE, TOPIC) : List.of(TOPIC);
+  }
+
+  static void sayRead(String group, ConsumerRecord<String, String> r) {
+    String verb = r.topic().equals(ARCHIVE) ? "archived " : "read ";
+    say(verb + group + " " + r.partition() + " " + r.offset() + " " + r.value());
   }
 
   /** Reports a partition that was given to another member before its owner had to revoke it. */
@@ -157,7 +173,7 @@ public final class Driver {
   }
 
   // One write per line, so that a kill leaves no partial line.
-  private static void say(String line) {
+  static void say(String line) {
     System.out.print(line.replace('\n', ' ') + "\n");
   }
 }

@@ -14,6 +14,7 @@ INTERVAL_MS = int(os.environ.get("MATRIX_INTERVAL_MS", "100"))
 TOKEN = os.environ.get("MATRIX_TOKEN")
 USE_WORKAROUNDS = os.environ.get("MATRIX_WORKAROUNDS") != "off"
 CONSUMER_PROTOCOL = os.environ.get("MATRIX_GROUP_PROTOCOL") == "consumer"
+SHARE_GROUPS = os.environ.get("MATRIX_GROUP_PROTOCOL") == "share"
 TOPIC = PREFIX + "matrix"
 ARCHIVE = "archive"
 PRODUCERS = {"default", "idempotent", "serial"}
@@ -132,6 +133,35 @@ def confluent_consume(role: str) -> None:
         say_read(role, message.topic(), message.partition(), message.offset(), message.value())
 
 
+def confluent_consume_shared(role: str) -> None:
+    """Acknowledges as ../../matrix/share.go describes. librdkafka cannot renew."""
+    from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
+
+    group = group_of(role)
+    settings = {**confluent_settings("member"), "group.id": PREFIX + group, "share.acknowledgement.mode": "explicit"}
+    consumer = ShareConsumer(settings)
+    consumer.subscribe(topics_of(role))
+    while True:
+        ended = []
+        for message in consumer.poll(1):
+            if message.error():
+                raise KafkaException(message.error())
+            topic, partition, offset = message.topic(), message.partition(), message.offset()
+            if offset % 7 == 2 and message.delivery_count() == 1:
+                say("held", group, partition, offset)
+                consumer.acknowledge(message, AcknowledgeType.RELEASE)
+                continue
+            say_read(role, topic, partition, offset, message.value())
+            consumer.acknowledge(message, AcknowledgeType.REJECT if offset % 7 == 4 else AcknowledgeType.ACCEPT)
+            if topic == TOPIC:
+                ended.append((partition, offset))
+        outcomes = consumer.commit_sync()
+        confirmed = {p.partition for p, error in outcomes.items() if p.topic == TOPIC and error is None}
+        for partition, offset in ended:
+            if partition in confirmed:
+                say("settled", group, partition, offset)
+
+
 def kafka_python_settings(role: str) -> dict[str, object]:
     from kafka import __version__
 
@@ -184,7 +214,7 @@ def kafka_python_consume(role: str) -> None:
 
 def run(role: str) -> None:
     produce, consume = {
-        "confluent": (confluent_produce, confluent_consume),
+        "confluent": (confluent_produce, confluent_consume_shared if SHARE_GROUPS else confluent_consume),
         "kafka-python": (kafka_python_produce, kafka_python_consume),
     }[os.environ["MATRIX_CLIENT"]]
     try:

@@ -25,13 +25,15 @@ select_python() {
 	esac
 }
 
-# build_java CLIENT POM
+# build_java CLIENT POM SOURCE...
 build_java() {
+	classes=$build/$1
 	jars=$(sh "$root/bench/peers/kafka.sh" "$2")
-	mkdir -p "$build/$1"
+	shift 2
+	mkdir -p "$classes"
 	# Kafka's other jars would only slow each start of the JVM.
-	cp "$jars"/kafka-clients-*.jar "$jars"/slf4j-*.jar "$build/$1"
-	javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$build/$1/*" -d "$build/$1" "$here/Driver.java"
+	cp "$jars"/kafka-clients-*.jar "$jars"/slf4j-*.jar "$classes"
+	javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$classes/*" -d "$classes" "$@"
 }
 
 # Sarama 1.38 has another import path, so it replaces today's in a copy of go.mod.
@@ -45,9 +47,10 @@ case $action in
 build)
 	for client; do
 		client=${client%-848}
+		client=${client%-share}
 		case $client in
-		java) build_java "$client" "$root/bench/peers/pom.xml" ;;
-		java-3.6) build_java "$client" "$here/java-3.6.xml" ;;
+		java) build_java "$client" "$root/bench/peers/pom.xml" "$here/Driver.java" "$here/ShareDriver.java" ;;
+		java-3.6) build_java "$client" "$here/java-3.6.xml" "$here/Driver.java" ;;
 		sarama-1.38) build_old_sarama ;;
 		*) (if select_python "$client"; then sh "$here/../run.sh" python-install; fi) ;;
 		esac
@@ -67,17 +70,25 @@ exec)
 	;;
 run) exec "$build/matrix" run "$@" ;;
 drive)
-	if [ "$1" != "${1%-848}" ]; then
+	class=Driver
+	case $1 in
+	*-848)
 		export MATRIX_GROUP_PROTOCOL=consumer
 		set -- "${1%-848}"
-	fi
+		;;
+	*-share)
+		export MATRIX_GROUP_PROTOCOL=share
+		class=ShareDriver
+		set -- "${1%-share}"
+		;;
+	esac
 	if select_python "$1"; then
 		exec sh "$here/../run.sh" python matrix/driver.py
 	fi
 	case $1 in
 	java*)
 		exec java -Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=warn \
-			-cp "$build/$1:$build/$1/*" Driver
+			-cp "$build/$1:$build/$1/*" "$class"
 		;;
 	kafkajs) exec sh "$here/../run.sh" node matrix/driver.js ;;
 	sarama-1.38) exec "$build/$1" drive sarama ;;

@@ -40,8 +40,8 @@ func (m *groupMember) startHeartbeats() {
 func (l *heartbeatLoop) rebalanceTimeout() time.Duration { return 2 * l.group.session }
 
 // mayJoinLate reports whether a join of a dead process may still arrive, and replace a classic static member. Nothing
-// in the protocol tells it from the next process's. docs/reference/kafka.md: if a client disconnects before a response,
-// "the request may or may not take effect". l may be nil.
+// in the protocol tells it from the next process's, and Kafka accepts it too. docs/reference/kafka.md: a join "always
+// replaces a classic static member, even if it was delayed". l may be nil.
 func (l *heartbeatLoop) mayJoinLate() bool {
 	return l != nil && l.ref.Generation == call.JoinEpoch && l.run.World.Loop.Now-l.lastSent < 2*l.group.session
 }
@@ -91,13 +91,32 @@ func (l *heartbeatLoop) send() {
 			l.fail(err)
 			return
 		}
-		l.accept(result.(*call.ConsumerAssignment), now)
+		assigned := result.(*call.ConsumerAssignment)
+		if l.losesResponse(assigned) {
+			l.lastAccepted = now
+			l.retry()
+			return
+		}
+		l.accept(assigned, now)
 	}
 	if q.HasOwned {
 		l.askOrDie(q, done)
 	} else {
 		g.ask(l.Client, q, done)
 	}
+}
+
+// losesResponse drops some responses with a new epoch, as a broken connection would. The network's own losses seldom
+// end within a session, after which the member's removal needs no other reason.
+func (l *heartbeatLoop) losesResponse(a *call.ConsumerAssignment) bool {
+	isMember := l.ref.Generation != call.JoinEpoch
+	return isMember && a.Epoch != l.ref.Generation && !l.run.healed && l.rand.IntN(4) == 0
+}
+
+// retry follows a heartbeat whose outcome is unknown.
+func (l *heartbeatLoop) retry() {
+	l.sendsAll = true
+	l.after(l.rand.About(100*time.Millisecond), l.send)
 }
 
 func (l *heartbeatLoop) isRevoked(p model.Partition) bool { return !slices.Contains(l.granted, p) }
@@ -155,8 +174,7 @@ func (l *heartbeatLoop) fail(err *model.Error) {
 		l.run.probe("group member fenced")
 		l.exit(l.rand.About(g.session / 2))
 	default:
-		l.sendsAll = true
-		l.after(l.rand.About(100*time.Millisecond), l.send)
+		l.retry()
 	}
 }
 

@@ -10,7 +10,10 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-const groupHasOneOwner = "no partition of a group has two owners"
+const (
+	groupHasOneOwner = "no partition of a group has two owners"
+	groupAssignsAll  = "a stable group has an owner for each partition"
+)
 
 // consumerIDPrefix marks the members that speak the consumer protocol.
 const consumerIDPrefix = "consumer-"
@@ -43,6 +46,9 @@ func (k *ownerChecker) observe(now *call.GroupDescription) {
 		k.group.run.probe("group converted to the " + now.Type.String() + " protocol")
 	}
 	k.latest = now
+	if now.Type == call.GroupConsumer && now.State == call.GroupStable {
+		k.checkAllAssigned(now)
+	}
 	if now.Type != call.GroupClassic || now.State < call.GroupCompleting {
 		return
 	}
@@ -52,6 +58,16 @@ func (k *ownerChecker) observe(now *call.GroupDescription) {
 		isLate := m.ref.Instance != "" && m.ref.Generation < now.Generation
 		isIgnored := now.State == call.GroupStable && now.Protocol == eager && m.protocol == cooperative
 		m.overtaken = m.overtaken || isLate || isIgnored
+	}
+}
+
+// checkAllAssigned counts the topic's first partitions, because the coordinator's catalog can lag behind later ones.
+// If that lacks the whole topic, nothing is assigned.
+func (k *ownerChecker) checkAllAssigned(d *call.GroupDescription) {
+	w, assigned := k.group.run.World, 0
+	consumergroup.EachAssigned(d, func(string, string, model.Partition) { assigned++ })
+	if first := int(w.Opts.Topics[0].Partitions); assigned > 0 && assigned < first {
+		w.Violate(groupAssignsAll, "epoch %d assigns %d of %d partitions", d.Generation, assigned, first)
 	}
 }
 

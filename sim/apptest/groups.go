@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,7 +74,12 @@ type groupMember struct{ group, host string }
 // groupSubscription is what a member has asked for when it last joined.
 type groupSubscription struct {
 	topics    []string
-	assignors []string // nil in the consumer protocol
+	pattern   *regexp.Regexp // for further topics, or nil
+	assignors []string       // nil in the consumer protocol
+}
+
+func (s groupSubscription) includes(topic string) bool {
+	return slices.Contains(s.topics, topic) || s.pattern != nil && s.pattern.MatchString(topic)
 }
 
 // observeJoin remembers a member's subscription. It requires r.mu.
@@ -101,6 +107,10 @@ func (r *recorder) observeHeartbeat(host string, heartbeat *call.ConsumerHeartbe
 	if heartbeat.HasTopics {
 		subscription.topics = heartbeat.Topics
 	}
+	if heartbeat.HasPattern {
+		// The coordinator refuses an invalid one. An empty one matches no topic.
+		subscription.pattern, _ = regexp.Compile("^(?:" + heartbeat.Pattern + ")$")
+	}
 	r.groupMembers[member] = subscription
 }
 
@@ -113,7 +123,7 @@ func (r *recorder) groupOf(host string, request call.Client) string {
 	case *call.Fetch:
 		var groups []string
 		for member, subscription := range r.groupMembers {
-			if member.host == host && slices.Contains(subscription.topics, q.Topic) {
+			if member.host == host && subscription.includes(q.Topic) {
 				groups = append(groups, member.group)
 			}
 		}

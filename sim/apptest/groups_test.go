@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
 )
@@ -215,4 +216,16 @@ func TestAwaitCommittedReportsWhatIsMissing(t *testing.T) {
 		}
 	}, "wait for group g on in: uncommitted messages: 1", "wait for group nobody on in: read the group",
 		"wait for group g on missing", "your code is at:", "groups_test.go:", "in apptest.(*Cluster).AwaitCommitted")
+}
+
+func TestAFetchBelongsToTheGroupWhoseExpressionMatches(t *testing.T) {
+	r := &recorder{groupMembers: map[groupMember]groupSubscription{}}
+	heartbeat := &call.ConsumerHeartbeat{HasPattern: true, Pattern: "orders|jobs-.*"}
+	heartbeat.Group = "g"
+	r.observeHeartbeat("host", heartbeat)
+	for topic, want := range map[string]string{"orders": "g", "jobs-1": "g", "orders-1": ""} {
+		if got := r.groupOf("host", &call.Fetch{Topic: topic}); got != want {
+			t.Errorf("a fetch of %s has the group %q, want %q", topic, got, want)
+		}
+	}
 }

@@ -81,7 +81,7 @@ func TestKafkaClientsSeeTheResetOfAnIsolatedNode(t *testing.T) {
 func TestAKafkaClientThatNeedsNoLoginMayIdle(t *testing.T) {
 	apptest.Run(t, apptest.Options{Nodes: 1, Kafka: true}, func(t *testing.T, c *apptest.Cluster) {
 		cfg := c.ClientConfig()
-		must(c.Client().CreateTopic(c.Context(), &tapedeckv1.CreateTopicRequest{Name: "t"}))
+		must(c.Client().CreateTopic(c.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Replicas: 1}))
 		conn := kafkatest.Conn{Conn: must(cfg.Dial(c.Context(), "tcp", apptest.KafkaBrokers(cfg)[0]))}
 		defer func() { _ = conn.Close() }()
 		for _, req := range []kmsg.Request{&kmsg.ApiVersionsRequest{}, kafkatest.Produce("t", 0, kafkatest.Plain("a"))} {

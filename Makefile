@@ -42,7 +42,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-incidents test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-containers kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-containers kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -160,7 +160,7 @@ kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the 
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build build-releases ## run twelve Kafka clients, three in both group protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
+kafka-matrix: build build-releases ## run twelve Kafka clients, three also in the consumer and share protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
 		-matrix-seeds $(or $(MATRIX_SEEDS),1..12) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
@@ -236,6 +236,12 @@ bench-peers: build-bench ## run bench and compare with Kafka, NATS JetStream and
 bench-everyday: build-bench ## compare the everyday workloads with Kafka and the latest release; BENCH='--only fleet --rounds 1' shortens it
 	jars=$$(sh bench/peers/kafka.sh) && \
 		bin/suite $(PEERS) --everyday --rounds 3 --duration 2.5s --kafka-warmup 60s --out bench/out/everyday $(BENCH)
+
+bench-share: build ## compare fifty franz-go share consumers on Tapedeck and on Kafka; BENCH='--rounds 1 --kafka-warmup 10s' shortens it
+	$(GO) build -o bin/ ./bench/suite
+	$(GO) build -C bench/peers -o ../../bin/bench-peers .
+	jars=$$(sh bench/peers/kafka.sh) && bin/suite --peers bin/bench-peers --kafka "$$jars" --only '^shared-50$$' \
+		--systems 'kafka-default|^kafka-api' --out bench/out/share $(BENCH)
 
 bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
 	$(GO) run ./bench/suite --tiering 2.5 $(BENCH)

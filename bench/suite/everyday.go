@@ -158,6 +158,7 @@ func everydayTargets() (targets []everydayTarget) {
 		add("consume-segments-tls", c.system, rateHeadline, atLeast, 1, workload.KafkaDefault)
 	}
 	add("eight-partitions", workload.Tapedeck, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
+	add("shared-50", workload.KafkaAPI, rateHeadline, atLeast, 1.2, workload.KafkaDefault)
 	return targets
 }
 

@@ -113,7 +113,9 @@ func (s *Spec) Supports(system string) bool {
 		return s.Codec == ""
 	case Physical, BatchAPI:
 		return slices.Contains(s.Systems, system)
-	case KafkaAPI, BaselineKafkaAPI:
+	case KafkaAPI:
+		return s.Supports(KafkaDefault)
+	case BaselineKafkaAPI: // the release has no share groups
 		return !s.Shared && s.Supports(KafkaDefault)
 	case KafkaFsync: // the setting does not affect consumers
 		return s.Kind != Consume && s.Supports(KafkaDefault)

@@ -38,6 +38,10 @@ type circumstances struct {
 	hasException       bool // Kafka's response has UNKNOWN_SERVER_ERROR
 	bothHaveRecords    bool // the responses to a Fetch
 
+	hasSeveralMembers bool  // the share group has had
+	highestDelivery   int16 // among the records that a ShareFetch could get
+	deliveriesLeft    int16 // of that record, after this one
+
 	sessionRequests []kmsg.Request // the earlier ones of an incremental Fetch
 }
 
@@ -57,7 +61,7 @@ func (m mismatch) kind() string {
 
 // identityFields tell the elements of a list apart. The protocol does not define their order.
 var identityFields = []string{"Topic", "TopicID", "Partition", "Group", "Key", "ResourceType", "ResourceName", "Name",
-	"MemberID", "ApiKey", "Offset"}
+	"MemberID", "ApiKey", "Offset", "GroupID", "FirstOffset"}
 
 // identityOf returns an element's first identity field that is set.
 func identityOf(v reflect.Value) string { return identityIn(v, func(value any) any { return value }) }
@@ -106,6 +110,7 @@ func (s *sequence) compare(req kmsg.Request, theirs, ours kmsg.Response) []misma
 	case theirs != nil && ours != nil:
 		for _, resp := range []kmsg.Response{theirs, ours} {
 			mergeTopics(resp)
+			s.normalizeShare(resp)
 			c.hideOthers(reflect.ValueOf(resp).Elem())
 		}
 		c.values(place{}, reflect.ValueOf(theirs), reflect.ValueOf(ours))
@@ -186,6 +191,10 @@ func (c *comparison) values(at place, theirs, ours reflect.Value) {
 		c.structs(at, theirs, ours)
 	case theirs.Kind() == reflect.Slice && theirs.Type().Elem().Kind() == reflect.Struct:
 		c.lists(at, theirs, ours)
+	case at.field == "Records": // see normalizeAcquired
+		if a, b := string(theirs.Bytes()), string(ours.Bytes()); a != b {
+			c.add(at, a, b)
+		}
 	case theirs.Kind() == reflect.Slice:
 		if a, b := fmt.Sprint(theirs), fmt.Sprint(ours); a != b {
 			c.add(at, a, b)
@@ -212,6 +221,8 @@ func (c *comparison) scalarsAgree(at place, theirs, ours any) bool {
 			c.clusterID = theirs.(string)
 		}
 		return c.corresponds(theirs, ours)
+	case matches(`CurrentLeader\.LeaderEpoch$`, at.path) && theirs == int32(0) && ours == int32(0):
+		return true // the responses about share groups have this for no leader
 	case isEpoch(at.field) && theirs.(int32) >= 0 && at.topic != "":
 		return theirs.(int32)+c.epochs[at.topic] == ours.(int32)
 	case isClockReading(at.field, theirs) && isClockReading(at.field, ours):

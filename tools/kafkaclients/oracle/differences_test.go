@@ -207,6 +207,8 @@ func tolerated(m mismatch) bool {
 		return m.theirs == code(kerr.FencedLeaderEpoch) && m.sent(`CurrentLeaderEpoch:-2`)
 	case *kmsg.DescribeConfigsRequest: // an unknown type fails only its own resource
 		return m.theirs == code(kerr.InvalidRequest) && (m.lacks("ResourceType") || m.sent(`ResourceType:UNKNOWN`))
+	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest: // an unknown type fails only its own entry
+		return m.theirs == closed && (m.lacks("ResourceType") || m.sent(`ResourceType:UNKNOWN`))
 	case *kmsg.ApiVersionsRequest:
 		return m.theirs == code(kerr.InvalidRequest) || (m.theirs == code(kerr.RebootstrapRequired) && req.NodeID == 9)
 	case *kmsg.FetchRequest:

@@ -33,19 +33,23 @@ const (
 	workers         = 10 // they mostly wait for the brokers
 	// sequencesPerConsumerSequence sets the number of further sequences, which use the consumer protocol.
 	sequencesPerConsumerSequence = 20
+	// sequencesPerShareSequence does the same for share groups.
+	sequencesPerShareSequence = 10
 )
 
 // kafkaSettings turn off what Kafka does in the background, and make it clean up after a sequence at once.
 var kafkaSettings = []string{"auto.create.topics.enable=false", "log.retention.check.interval.ms=2000000000",
 	"log.cleaner.backoff.ms=2000000000", "log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0",
 	"log.index.size.max.bytes=4096", "controller.quorum.append.linger.ms=0",
-	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"}
+	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false",
+	"group.share.assignment.interval.ms=0", "group.share.assignor.offload.enable=false"}
 
 // pair is the two brokers, and what the sequences have found out about them.
 type pair struct {
 	kafka, tapedeck string
-	apis            []kmsg.ApiVersionsResponseApiKey // that both serve
-	configs         map[string]string                // Kafka's topic keys, with their defaults
+	apis            []kmsg.ApiVersionsResponseApiKey            // of the general sequences
+	versions        map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // that both serve
+	configs         map[string]string                           // Kafka's topic keys, with their defaults
 	started         atomic.Int64
 
 	mu       sync.Mutex
@@ -71,7 +75,7 @@ func startPair(t *testing.T) *pair {
 
 func TestIntegrationOracle(t *testing.T) {
 	p := startPair(t)
-	p.apis = commonVersions(t, p)
+	p.setAPIs(commonVersions(t, p))
 	p.configs = topicDefaults(p.kafka)
 	count, parallel, seed := *sequences, workers, rand.Uint64()
 	if count == 0 {
@@ -82,24 +86,30 @@ func TestIntegrationOracle(t *testing.T) {
 	}
 	seedText := flag.Lookup("rapid.seed").Value.String()
 	t.Logf("-rapid.seed %s", seedText)
-	_ = flag.Set("rapid.checks", strconv.Itoa((count+parallel-1)/parallel))
 	_ = flag.Set("rapid.nofailfile", "true")
+	p.compare(t, "general", count, parallel, (*sequence).run)
+	p.compareConsumers(t, max(1, count/sequencesPerConsumerSequence), must(strconv.ParseUint(seedText, 10, 64)))
+	p.compare(t, "share", max(1, count/sequencesPerShareSequence), parallel, (*sequence).runShare)
+	p.report(t)
+}
+
+// compare runs sequences of one kind.
+func (p *pair) compare(t *testing.T, kind string, count, parallel int, runSequence func(*sequence)) {
+	_ = flag.Set("rapid.checks", strconv.Itoa((count+parallel-1)/parallel))
 	run := rand.Uint32() // so that a Kafka that was used before has no names in common
 	var running sync.WaitGroup
 	for worker := range parallel {
 		running.Go(func() {
-			t.Run(strconv.Itoa(worker), func(t *testing.T) {
+			t.Run(fmt.Sprint(kind, " ", worker), func(t *testing.T) {
 				rapid.Check(t, func(t *rapid.T) {
 					s := newSequence(t, p, worker, fmt.Sprintf("s%08x-%06d-", run, p.started.Add(1)))
 					defer s.cleanUp()
-					s.run()
+					runSequence(s)
 				})
 			})
 		})
 	}
 	running.Wait()
-	p.compareConsumers(t, max(1, count/sequencesPerConsumerSequence), must(strconv.ParseUint(seedText, 10, 64)))
-	p.report(t)
 }
 
 func (p *pair) report(t *testing.T) {
@@ -123,7 +133,10 @@ func (p *pair) report(t *testing.T) {
 			t.Errorf("the difference %q did not occur; remove it from the list and the manual", d.subject)
 		}
 	}
-	for _, api := range p.apis {
+	for key, api := range p.versions {
+		if key == kmsg.ConsumerGroupHeartbeat { // compareConsumers does not count its requests
+			continue
+		}
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
 			if name := versionName(api.ApiKey, version); p.requests[name] == 0 {
 				t.Errorf("%s was never sent", name)
@@ -159,10 +172,19 @@ func commonVersions(t *testing.T, p *pair) []kmsg.ApiVersionsResponseApiKey {
 			ours[i].MinVersion = 3 // both advertise the lower ones only for librdkafka
 		}
 	}
-	// compareConsumers sends the first. Tapedeck only refuses the second, like a Kafka that has share groups turned off.
-	return slices.DeleteFunc(ours, func(api kmsg.ApiVersionsResponseApiKey) bool {
-		return api.ApiKey == kmsg.ConsumerGroupHeartbeat.Int16() || api.ApiKey == kmsg.ShareGroupHeartbeat.Int16()
-	})
+	return ours
+}
+
+// setAPIs leaves the requests that have sequences of their own out of the general ones.
+func (p *pair) setAPIs(common []kmsg.ApiVersionsResponseApiKey) {
+	p.versions = map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}
+	for _, api := range common {
+		key := kmsg.Key(api.ApiKey)
+		p.versions[key] = api
+		if key != kmsg.ConsumerGroupHeartbeat && !slices.Contains(shareAPIs, key) {
+			p.apis = append(p.apis, api)
+		}
+	}
 }
 
 func must[T any](v T, err error) T {

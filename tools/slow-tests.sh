@@ -31,6 +31,7 @@ integration_computing="TestIntegration($(alternatives \
 outside_sample="^TestIntegration($(alternatives \
 	AddressChangesWithSecurity Compacted Scheduled \
 	ACLsAsInKafka ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
+	AJoinPausesNoOtherMember EcosystemSpringShareListener ShareGroupTools \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayKafkaServiceBugs PubsubHandlers PubsubUnreadMessages \
 	Install MacOS Prometheus))\$|$(alternatives \

@@ -17,12 +17,14 @@ import (
 
 // kafkaScripts are the classes behind the scripts of Kafka's archive, which Maven does not have.
 var kafkaScripts = map[string]string{
-	"kafka-topics.sh":          "org.apache.kafka.tools.TopicCommand",
-	"kafka-acls.sh":            "org.apache.kafka.tools.AclCommand",
-	"kafka-configs.sh":         "org.apache.kafka.tools.ConfigCommand",
-	"kafka-get-offsets.sh":     "org.apache.kafka.tools.GetOffsetShell",
-	"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-	"connect-mirror-maker.sh":  "org.apache.kafka.connect.mirror.MirrorMaker",
+	"kafka-topics.sh":                 "org.apache.kafka.tools.TopicCommand",
+	"kafka-acls.sh":                   "org.apache.kafka.tools.AclCommand",
+	"kafka-configs.sh":                "org.apache.kafka.tools.ConfigCommand",
+	"kafka-get-offsets.sh":            "org.apache.kafka.tools.GetOffsetShell",
+	"kafka-consumer-groups.sh":        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+	"connect-mirror-maker.sh":         "org.apache.kafka.connect.mirror.MirrorMaker",
 }
 
 // shell is one session, with Kafka's scripts on its path. Its variables and functions last between commands.

@@ -43,8 +43,11 @@ var franzGoFailures = map[string]string{
 }
 
 func TestIntegrationFranzGoSuite(t *testing.T) {
-	c := start(t, false)
+	c := startEither(t)
 	env := []string{"KGO_SEEDS=" + c.bootstrap(), "KGO_LOG_LEVEL=none"}
+	if *onKafka {
+		env = append(env, "KGO_TEST_RF=1")
+	}
 	args := []string{"github.com/twmb/franz-go/pkg/kgo", "-run", "^Test(" + strings.Join(franzGoTests, "|") + ")$"}
 	if !*full {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000

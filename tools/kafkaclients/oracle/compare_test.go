@@ -38,9 +38,7 @@ type circumstances struct {
 	hasException       bool // Kafka's response has UNKNOWN_SERVER_ERROR
 	bothHaveRecords    bool // the responses to a Fetch
 
-	hasSeveralMembers bool  // the share group has had
-	highestDelivery   int16 // among the records that a ShareFetch could get
-	deliveriesLeft    int16 // of that record, after this one
+	shareCircumstances
 
 	sessionRequests []kmsg.Request // the earlier ones of an incremental Fetch
 }
@@ -221,8 +219,8 @@ func (c *comparison) scalarsAgree(at place, theirs, ours any) bool {
 			c.clusterID = theirs.(string)
 		}
 		return c.corresponds(theirs, ours)
-	case matches(`CurrentLeader\.LeaderEpoch$`, at.path) && theirs == int32(0) && ours == int32(0):
-		return true // the responses about share groups have this for no leader
+	case isEpoch(at.field) && slices.Contains(shareAPIs, kmsg.Key(c.req.Key())) && theirs == int32(0) && ours == int32(0):
+		return true // these responses have 0 for none
 	case isEpoch(at.field) && theirs.(int32) >= 0 && at.topic != "":
 		return theirs.(int32)+c.epochs[at.topic] == ours.(int32)
 	case isClockReading(at.field, theirs) && isClockReading(at.field, ours):

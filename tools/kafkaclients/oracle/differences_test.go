@@ -22,13 +22,13 @@ type difference struct {
 	isRare   bool // 10,000 sequences can miss it
 }
 
-var differences = []difference{
+var differences = append(shareDifferences, []difference{
 	// They are out of scope.
 	{subject: "Transactions", diverges: true, explains: func(m mismatch) bool {
 		return m.sent(`TransactionID:|TransactionalID:|CoordinatorType:1|Attributes:(1[6-9]|2\d|3\d)\b`)
 	}},
-	{subject: "Share groups", explains: func(m mismatch) bool {
-		return m.at(`^ApiVersions\.(ApiKeys|SupportedFeatures|FinalizedFeatures.*)$`) || m.sent(`CoordinatorType:2`)
+	{subject: "`group.protocol=streams`", explains: func(m mismatch) bool {
+		return m.at(`^ApiVersions\.(ApiKeys|SupportedFeatures|FinalizedFeatures.*)$`)
 	}},
 	// librdkafka would commit nothing after a higher one; see kafka.EpochOfOffset.
 	{subject: "Leader epochs of offsets", explains: func(m mismatch) bool {
@@ -39,7 +39,7 @@ var differences = []difference{
 	// Tapedeck's nodes replicate with raft, not with Kafka's requests.
 	{subject: "Requests of brokers", explains: func(m mismatch) bool {
 		isFollower := m.sent(`ReplicaID:7|ReplicaState:{ID:7`) || (m.sent(`ReplicaState:.*Epoch:5`) && m.path == "")
-		return isFollower || m.sent(`LastFetchedEpoch:(1|-2)`)
+		return isFollower || m.sent(`LastFetchedEpoch:(1|-2)|CoordinatorType:2`)
 	}},
 	// A converted batch has gzip, which every client reads, or no compression. Nodes keep the producer's codec.
 	{subject: "Compression", explains: func(m mismatch) bool {
@@ -160,7 +160,7 @@ var differences = []difference{
 	{subject: "Log directories", explains: func(m mismatch) bool {
 		return m.at(`^DescribeLogDirs\.Dirs\.(Dir|TotalBytes|UsableBytes|Topics\.Partitions\.Size)$`)
 	}},
-}
+}...)
 
 // endsEarlier reports whether a fetch has stopped at a size limit, or at the end of one of Kafka's segments.
 func endsEarlier(m mismatch) bool {
@@ -335,8 +335,8 @@ func (m mismatch) lacks(suffix string) bool {
 
 // repeats reports whether a list of a request names something twice.
 func repeats(req reflect.Value) bool {
-	return anyField(req, func(_ string, v reflect.Value) bool {
-		if v.Kind() != reflect.Slice || v.Type().Elem().Kind() == reflect.Uint8 {
+	return anyField(req, func(name string, v reflect.Value) bool {
+		if v.Kind() != reflect.Slice || v.Type().Elem().Kind() == reflect.Uint8 || name == "AcknowledgeTypes" {
 			return false
 		}
 		seen := map[string]bool{}

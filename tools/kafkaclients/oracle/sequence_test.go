@@ -195,8 +195,9 @@ func changesState(req kmsg.Request) bool {
 	switch kmsg.Key(req.Key()) {
 	case kmsg.Produce, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetDelete,
 		kmsg.DeleteGroups, kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.DeleteRecords,
-		kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.InitProducerID, kmsg.ShareGroupHeartbeat,
-		kmsg.ShareFetch, kmsg.ShareAcknowledge, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets:
+		kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.InitProducerID, kmsg.ConsumerGroupHeartbeat,
+		kmsg.ShareGroupHeartbeat, kmsg.ShareFetch, kmsg.ShareAcknowledge, kmsg.AlterShareGroupOffsets,
+		kmsg.DeleteShareGroupOffsets:
 		return true
 	default:
 		return false

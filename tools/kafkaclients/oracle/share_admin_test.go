@@ -5,6 +5,7 @@ package oracle
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -101,6 +102,10 @@ func (s *shareSequence) describeGroup(group string) {
 }
 
 func (s *shareSequence) describeOffsets(group string) {
+	if s.isDiscarding {
+		time.Sleep(backgroundTime)
+		s.isDiscarding = false
+	}
 	type topics = []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
 	wanted := oneOf(s, nil, topics{{Topic: s.topic, Partitions: []int32{0}}},
 		topics{{Topic: s.topic, Partitions: []int32{0}}, {Topic: s.prefix + "b", Partitions: []int32{0}}})

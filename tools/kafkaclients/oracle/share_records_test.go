@@ -22,8 +22,8 @@ const (
 	recordLimitVersion = 2
 	recordLimitMode    = 1
 	finalEpoch         = -1
-	// releaseTime is for the records of a session that has ended, which a broker releases in the background.
-	releaseTime = 200 * time.Millisecond
+	// backgroundTime lets a broker release the records of a session that has ended, or discard a record.
+	backgroundTime = 200 * time.Millisecond
 )
 
 type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
@@ -60,22 +60,23 @@ func (s *shareSequence) fetch(c *shareConsumer, wait time.Duration) {
 	if c.sessionEpoch > 0 && s.uniform(2) == 1 {
 		req.Topics = nil // the session has the partition
 	}
-	req.MaxRecords = oneOf[int32](s, 500, 500, 1, 2, 4)
 	if req.Version >= recordLimitVersion {
 		req.ShareAcquireMode = oneOf[int8](s, 0, recordLimitMode, recordLimitMode)
+	}
+	if req.ShareAcquireMode == recordLimitMode || s.uniform(10) == 9 { // in the other mode, a limit ends most sequences
+		req.MaxRecords = oneOf[int32](s, 500, 1, 2, 4)
 	}
 	s.sendFetch(c, req)
 }
 
 func (s *shareSequence) sendFetch(c *shareConsumer, req *kmsg.ShareFetchRequest) {
-	s.highestDelivery = 0
+	s.usedDeliveries = 0
 	for _, r := range s.records {
 		if r.isAvailable() && req.MaxRecords > 0 {
 			req.MaxWaitMillis = 5000 // a slow broker must not look empty
-			s.highestDelivery = max(s.highestDelivery, r.deliveries+1)
+			s.usedDeliveries = max(s.usedDeliveries, r.deliveries)
 		}
 	}
-	s.deliveriesLeft = s.deliveryLimit - s.highestDelivery
 	resp, _ := s.exchange(c.link, req).(*kmsg.ShareFetchResponse)
 	if resp == nil || resp.ErrorCode != 0 {
 		return
@@ -123,14 +124,19 @@ func (s *shareSequence) noteAcks(acks []ackBatch) {
 }
 
 func (s *shareSequence) noteAck(r *shareRecord, ack int8) {
+	s.hasGap = s.hasGap || ack == ackGap
 	if ack != ackRenew && r.holder != nil {
 		r.holder = nil
 		r.isDone = ack != ackRelease || r.deliveries >= s.deliveryLimit
+		s.isDiscarding = s.isDiscarding || (r.isDone && ack != ackAccept)
 	}
 }
 
 func (s *shareSequence) acknowledge(c *shareConsumer) {
-	types := []int8{ackAccept, ackRelease, ackRelease, ackRelease, ackReject, ackGap}
+	types := []int8{ackAccept, ackRelease, ackRelease, ackRelease, ackReject}
+	if s.uniform(10) == 9 { // it ends most sequences
+		types = append(types, ackGap)
+	}
 	renews := s.uniform(4) == 3
 	if renews {
 		types = []int8{ackRenew, ackRenew, ackAccept}
@@ -190,7 +196,10 @@ func (s *shareSequence) acknowledgeBadly(c *shareConsumer) {
 		func() { partition.Partition = 7 },
 		func() { req.Topics[0].TopicID = [16]byte{1} },
 	)()
+	isUnheld := func(offset int64) bool { return int(offset) >= len(s.records) || s.records[offset].holder != c }
+	s.acksUnheldRecord = isUnheld(offset) || isUnheld(max(offset, batch.LastOffset)) || partition.Partition != 0
 	s.sendAcknowledge(c, req)
+	s.acksUnheldRecord = false
 }
 
 // endSession closes the session with either request, or by closing the connection.
@@ -213,7 +222,7 @@ func (s *shareSequence) endSession(c *shareConsumer) {
 			s.noteAck(&s.records[i], ackRelease)
 		}
 	}
-	time.Sleep(releaseTime)
+	time.Sleep(backgroundTime)
 }
 
 // misuseSession sends a request that Kafka refuses as a whole, whether or not the consumer has a session.

@@ -28,11 +28,11 @@ var shareAPIs = []kmsg.Key{kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, km
 // shareSequence is a test case with one share group.
 type shareSequence struct {
 	*sequence
-	group, topic  string
-	topicID       [16]byte // Kafka's
-	consumers     [shareMembers]*shareConsumer
-	records       []shareRecord // by offset
-	deliveryLimit int16
+	group, topic string
+	topicID      [16]byte // Kafka's
+	consumers    [shareMembers]*shareConsumer
+	records      []shareRecord // by offset
+	isDiscarding bool          // a record was given up since the offsets were last described
 }
 
 // shareConsumer is a member with a connection of its own, which its session needs.
@@ -55,7 +55,8 @@ func (r shareRecord) isAvailable() bool { return r.holder == nil && !r.isDone }
 func oneOf[T any](s *shareSequence, values ...T) T { return values[s.uniform(len(values))] }
 
 func (s *sequence) runShare() {
-	q := &shareSequence{sequence: s, group: s.prefix + "share", topic: s.prefix + "a", deliveryLimit: 5}
+	q := &shareSequence{sequence: s, group: s.prefix + "share", topic: s.prefix + "a"}
+	s.deliveryLimit = 5
 	for i := range q.consumers {
 		// Kafka's sessions need an ID in the form of a UUID.
 		q.consumers[i] = &shareConsumer{link: s.newLink(), id: fmt.Sprintf("%dAAAAAAAAAAAAAAAAAAAAA", i+1)}
@@ -93,8 +94,8 @@ func (s *shareSequence) send(req kmsg.Request) kmsg.Response {
 func (s *shareSequence) startGroup() {
 	s.produce()
 	if s.uniform(2) == 1 {
-		s.deliveryLimit = 2
-		s.setConfig("share.delivery.count.limit", "2")
+		s.deliveryLimit = oneOf[int16](s, 2, 10)
+		s.setConfig("share.delivery.count.limit", fmt.Sprint(s.deliveryLimit))
 	}
 	start := len(s.records)
 	switch s.uniform(4) {
@@ -105,15 +106,11 @@ func (s *shareSequence) startGroup() {
 		start = 1
 		s.alterOffsets(s.group, s.topic, 0, 1)
 	}
-	s.restartAt(start)
+	for i := range start {
+		s.records[i].isDone = true
+	}
 	s.join(s.consumers[0])
 	s.fetch(s.consumers[0], time.Second) // Kafka finds the latest offset only now
-}
-
-func (s *shareSequence) restartAt(offset int) {
-	for i := range s.records {
-		s.records[i] = shareRecord{isDone: i < offset}
-	}
 }
 
 func (s *shareSequence) produce() {
@@ -163,14 +160,9 @@ func (s *shareSequence) endGroup() {
 	steps := []func(){
 		func() { s.describeGroup(s.group) },
 		func() { s.describeOffsets(s.group) },
-		func() {
-			start := s.uniform(len(s.records) + 1)
-			s.alterOffsets(s.group, s.topic, 0, int64(start))
-			s.restartAt(start)
-		},
+		// No fetch follows, because Kafka can serve it from the state that it has cached before the reset.
+		func() { s.alterOffsets(s.group, s.topic, 0, int64(s.uniform(len(s.records)+1))) },
 		func() { s.describeOffsets(s.group) },
-		func() { s.fetch(s.consumers[0], 0) },
-		func() { s.endSession(s.consumers[0]) },
 		func() { s.deleteOffsets(s.group, s.topic) },
 		func() { s.describeOffsets(s.group) },
 		func() { s.send(&kmsg.DeleteGroupsRequest{Groups: []string{s.group}}) },
@@ -236,6 +228,7 @@ func sendHeartbeat(to *client, req *kmsg.ShareGroupHeartbeatRequest, epoch *int3
 func (s *shareSequence) join(c *shareConsumer) {
 	req := s.heartbeatOf(c)
 	req.SubscribedTopicNames = []string{s.topic}
+	s.hasHadMember = true
 	// Kafka assigns a partition only once it has stored its start. With two members, it divides them.
 	wanted := 2
 	if slices.ContainsFunc(s.consumers[:], func(c *shareConsumer) bool { return c.theirEpoch > 0 }) {

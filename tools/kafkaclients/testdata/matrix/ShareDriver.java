@@ -6,11 +6,14 @@ import java.util.Map;
 import java.util.Set;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** The matrix's share consumer for Java. It acknowledges as matrix/share.go describes. */
 public final class ShareDriver {
+  private static final boolean USE_WORKAROUNDS = !"off".equals(System.getenv("MATRIX_WORKAROUNDS"));
+
   private final String group;
   private final KafkaShareConsumer<String, String> consumer;
   // The next poll returns a renewed record again.
@@ -46,8 +49,12 @@ public final class ShareDriver {
 
   private void poll() {
     List<ConsumerRecord<String, String>> ended = new ArrayList<>();
-    for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
-      AcknowledgeType type = choose(r);
+    ConsumerRecords<String, String> records = consumer.poll(Duration.ofSeconds(1));
+    // If commitSync sends a renewal to one broker, and its last response is another broker's, the
+    // client of Kafka 4.4 waits for the renewal forever.
+    boolean mayRenew = records.partitions().size() == 1 || !USE_WORKAROUNDS;
+    for (ConsumerRecord<String, String> r : records) {
+      AcknowledgeType type = choose(r, mayRenew);
       if (type == AcknowledgeType.RELEASE || type == AcknowledgeType.RENEW) {
         Driver.say("held " + name(r));
       } else {
@@ -71,12 +78,12 @@ public final class ShareDriver {
     }
   }
 
-  private AcknowledgeType choose(ConsumerRecord<String, String> r) {
+  private AcknowledgeType choose(ConsumerRecord<String, String> r, boolean mayRenew) {
     long choice = r.offset() % 7;
     if (choice == 2 && r.deliveryCount().orElseThrow() == 1) {
       return AcknowledgeType.RELEASE;
     }
-    if (choice == 6 && renewed.add(name(r))) {
+    if (choice == 6 && mayRenew && renewed.add(name(r))) {
       return AcknowledgeType.RENEW;
     }
     return choice == 4 ? AcknowledgeType.REJECT : AcknowledgeType.ACCEPT;

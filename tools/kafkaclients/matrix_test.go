@@ -87,11 +87,11 @@ func (m matrix) runSample(t *testing.T) {
 	m.env = []string{"MATRIX_FAULT_TIME=15s"}
 	m.run(t, "build", "java", "confluent", "librdkafka-2.6")
 	runs := map[string][]string{
-		"java":           {"exec", "java", "--seeds", "1"},
-		"confluent":      {"exec", "confluent", "--seeds", "3"},
-		"franz-go":       {"exec", "franz-go", "--seeds", "4"},
-		"franz-go-share": {"exec", "franz-go-share", "--seeds", "2"},
-		"librdkafka-2.6": {"run", "-bin", "../../bin/tapedeck", "-fault", "stop", "-limit", "40s", "librdkafka-2.6"},
+		"java":      {"exec", "java", "--seeds", "1"},
+		"confluent": {"exec", "confluent", "--seeds", "3"},
+		"franz-go":  {"exec", "franz-go", "--seeds", "4"},
+		"stop": {"run", "-bin", "../../bin/tapedeck", "-fault", "stop", "-limit", "40s", "librdkafka-2.6",
+			"franz-go-848", "franz-go-share"},
 	}
 	m.runAll(t, runs, len(runs))
 }

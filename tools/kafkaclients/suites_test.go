@@ -38,8 +38,9 @@ var franzGoTests = strings.Fields(`
 
 // franzGoFailures are the tests that fail because of a documented difference from Kafka.
 var franzGoFailures = map[string]string{
-	"TestConsumeRegex":           "the topic __consumer_offsets does not exist",
-	"Test848RegexBrokerResolves": "the topic __consumer_offsets does not exist",
+	"TestConsumeRegex":                   "the topic __consumer_offsets does not exist",
+	"TestConsumeRegexShareSkipsInternal": "the topic __consumer_offsets does not exist",
+	"Test848RegexBrokerResolves":         "the topic __consumer_offsets does not exist",
 }
 
 func TestIntegrationFranzGoSuite(t *testing.T) {

@@ -27,6 +27,14 @@ type subscription struct {
 	model.SubscriptionSettings
 	signed              bool
 	urlFile, secretFile string
+
+	// A Kafka share group creates its subscriptions by itself, and only those can drop messages.
+	isCreatedByShareGroup, discardsMessages bool
+
+	// These are known only of an existing push subscription.
+	id              model.SubscriptionID
+	secretDigest    []byte
+	isFromOlderNode bool
 }
 
 var subscriptions = kind[subscription]{
@@ -162,6 +170,8 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	s.ExpireWhenUnusedIn = in.GetExpireWhenUnusedIn().AsDuration()
 	s.breaker = in.GetCircuitBreaker()
 	s.StuckAfter = in.GetStuckAfter().AsDuration()
+	s.isCreatedByShareGroup = in.GetCreatedByShareGroup()
+	s.discardsMessages = in.GetDiscardsMessages()
 	if in.GetExactlyOnceDelivery() {
 		s.ExactlyOnce = model.On
 	}
@@ -169,7 +179,11 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 		s.Push.URL = model.PushURL(push.GetUrl())
 		s.Push.Format = model.PushFormat(push.GetFormat())
 		s.Push.Concurrency = push.GetConcurrency()
+		s.Push.Restored = push.GetRestored()
 		s.signed = push.GetSigned()
+		s.id = model.SubscriptionID(in.GetSubscriptionId())
+		s.secretDigest = push.GetSigningSecretDigest()
+		s.isFromOlderNode = push.Restored == nil
 	}
 	return s
 }

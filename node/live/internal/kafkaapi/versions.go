@@ -81,9 +81,9 @@ func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersio
 
 func advertise(apis map[kmsg.Key]api, version compat.Version) (keys []kmsg.ApiVersionsResponseApiKey) {
 	for _, key := range slices.Sorted(maps.Keys(apis)) {
-		highest, exists := apis[key].maxVersion, version >= advertisedFrom[key]
-		if version < compat.V4 {
-			highest, exists = maxAtVersion3[key]
+		highest, exists := maxAtVersion3[key]
+		if version >= compat.V4 {
+			highest, exists = apis[key].maxVersion, version >= advertisedFrom[key]
 		}
 		if exists {
 			keys = append(keys,

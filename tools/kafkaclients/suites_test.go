@@ -38,13 +38,17 @@ var franzGoTests = strings.Fields(`
 
 // franzGoFailures are the tests that fail because of a documented difference from Kafka.
 var franzGoFailures = map[string]string{
-	"TestConsumeRegex":           "the topic __consumer_offsets does not exist",
-	"Test848RegexBrokerResolves": "the topic __consumer_offsets does not exist",
+	"TestConsumeRegex":                   "the topic __consumer_offsets does not exist",
+	"TestConsumeRegexShareSkipsInternal": "the topic __consumer_offsets does not exist",
+	"Test848RegexBrokerResolves":         "the topic __consumer_offsets does not exist",
 }
 
 func TestIntegrationFranzGoSuite(t *testing.T) {
-	c := start(t, false)
+	c := startEither(t)
 	env := []string{"KGO_SEEDS=" + c.bootstrap(), "KGO_LOG_LEVEL=none"}
+	if *onKafka {
+		env = append(env, "KGO_TEST_RF=1")
+	}
 	args := []string{"github.com/twmb/franz-go/pkg/kgo", "-run", "^Test(" + strings.Join(franzGoTests, "|") + ")$"}
 	if !*full {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000

@@ -11,7 +11,6 @@ import (
 
 // shareCircumstances are what a difference of share groups may depend on, apart from the request.
 type shareCircumstances struct {
-	hasHadMember      bool // the share group has
 	hasSeveralMembers bool // the group has had
 	hasGap            bool // an earlier request has acknowledged one
 	acksUnheldRecord  bool // the request does

@@ -228,7 +228,6 @@ func sendHeartbeat(to *client, req *kmsg.ShareGroupHeartbeatRequest, epoch *int3
 func (s *shareSequence) join(c *shareConsumer) {
 	req := s.heartbeatOf(c)
 	req.SubscribedTopicNames = []string{s.topic}
-	s.hasHadMember = true
 	// Kafka assigns a partition only once it has stored its start. With two members, it divides them.
 	wanted := 2
 	if slices.ContainsFunc(s.consumers[:], func(c *shareConsumer) bool { return c.theirEpoch > 0 }) {

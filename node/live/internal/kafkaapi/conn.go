@@ -293,7 +293,10 @@ func (c *conn) encodeResponse(r *request) [][]byte {
 	if throttled, ok := r.response.(kmsg.SetThrottleResponse); ok {
 		throttled.SetThrottle(int32(r.throttled.Milliseconds()))
 	}
-	frame := appendResponse(make([]byte, 0, 512), r.header.correlation, r.response)
+	const usualFrameBytes = 512
+	buffer, putBack := borrowRecords(usualFrameBytes + r.copiedBytes)
+	frame := appendResponse(buffer, r.header.correlation, r.response)
+	r.keepBorrowed(buffer, frame, putBack)
 	release := r.chargeResponse(len(frame))
 	if frame == nil || release == nil {
 		c.refuse("response_limit", errors.New("the response is too large"))

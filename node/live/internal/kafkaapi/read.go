@@ -136,7 +136,7 @@ func (r *partitionReader) readUnreserved() readResult {
 
 // convert charges the records of a read, and puts them into the result.
 func (r *partitionReader) convert(read *call.FetchResult) *model.Error {
-	size, converted := r.estimate(read)
+	size, converted := estimateRecords(&r.encoder, read)
 	if !r.charge(size) {
 		r.need = size
 		return errNoRoom
@@ -185,13 +185,13 @@ func (r *partitionReader) reserve() (endTurn func(), err *model.Error) {
 	return func() {}, nil
 }
 
-// estimate returns the room that a read's records need, and the batches that are not just copied. It assumes that
-// the messages of a batch are equally large.
-func (r *partitionReader) estimate(read *call.FetchResult) (size int, converted []call.PulledRange) {
+// estimateRecords returns the room that a read's records need, and the batches that are not just copied. It assumes
+// that the messages of a batch are equally large.
+func estimateRecords(encoder *kafka.Encoder, read *call.FetchResult) (size int, converted []call.PulledRange) {
 	for i, v := range read.Batches {
 		from, to := max(v.Base(), read.Offset), min(v.Next(), read.Next)
 		switch {
-		case r.encoder.Copies(v, from, to):
+		case encoder.Copies(v, from, to):
 			size += len(v.Body())
 		case from < to:
 			size += v.ExpandedSize() * int(to-from) / int(v.Count())
@@ -223,14 +223,9 @@ func (r *partitionReader) encode(read *call.FetchResult, size int, converted []c
 	defer end()
 	buffer, release := borrowRecords(size)
 	records, err := r.encoder.Append(buffer, read)
+	r.keepBorrowed(buffer, records, release)
 	if err != nil {
-		release()
 		return nil, model.Errorf(model.DataLoss, "%v", err)
 	}
-	if cap(records) > cap(buffer) { // the estimate was too low
-		release()
-		return records, nil
-	}
-	r.hold(release)
 	return records, nil
 }

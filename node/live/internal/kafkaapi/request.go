@@ -37,10 +37,12 @@ type request struct {
 
 	hasReserved bool // the response's memory was reserved before it was built
 
-	response   kmsg.Response // nil: none is sent
-	fetched    [][][]byte    // the records of a Fetch response, by partition; see spliceRecords
-	closeAfter *refusal      // if set, the connection closes after the response
-	appends    []*pendingAppend
+	response kmsg.Response // nil: none is sent
+	fetched  [][][]byte    // the records of a Fetch response, by partition; see spliceRecords
+	// copiedBytes is the size of the records that a ShareFetch response copies into its frame.
+	copiedBytes int
+	closeAfter  *refusal // if set, the connection closes after the response
+	appends     []*pendingAppend
 
 	mu            sync.Mutex
 	releases      []func()

@@ -30,6 +30,15 @@ func borrowRecords(size int) (buffer []byte, release func()) {
 	return *b, func() { recordBuffers[class].Put(b) }
 }
 
+// keepBorrowed holds a borrowed buffer until the response is written, unless its contents are nil or have outgrown it.
+func (r *request) keepBorrowed(buffer, contents []byte, release func()) {
+	if cap(contents) == cap(buffer) {
+		r.hold(release)
+	} else {
+		release()
+	}
+}
+
 // spliceRecords inserts each partition's records into the frame of a Fetch response that was encoded
 // without them, so that they are not copied. The fields before a partition's records have a fixed size, because
 // the response has no tagged fields and no aborted transactions.

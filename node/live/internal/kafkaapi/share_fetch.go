@@ -297,6 +297,7 @@ func (f *shareFetcher) acquire(s shareSource, pull *call.Pull, result *call.Pull
 		p := f.topics.topic(s.id).partition(acquired[i].Partition)
 		p.acquired, p.records = &acquired[i], records[i]
 		f.bytesLeft -= len(records[i])
+		f.copiedBytes += len(records[i])
 		for at := range acquired[i].Ranges {
 			r := &acquired[i].Ranges[at]
 			f.recordsLeft -= int(r.To - r.From)
@@ -320,7 +321,9 @@ func (f *shareFetcher) encode(s shareSource, result *call.PullResult, acquired [
 	defer end()
 	size := 0
 	for i := range acquired {
-		encoded, failure := acquired[i].Append(nil, &encoder)
+		buffer, release := borrowRecords(estimateAcquired(&encoder, &acquired[i]))
+		encoded, failure := acquired[i].Append(buffer, &encoder)
+		f.keepBorrowed(buffer, encoded, release)
 		if failure != nil {
 			return nil, model.Errorf(model.DataLoss, "partition %d: %v", acquired[i].Partition, failure)
 		}
@@ -338,6 +341,14 @@ func (f *shareFetcher) encode(s shareSource, result *call.PullResult, acquired [
 	f.hold(memory.Release)
 	f.hasReserved = true
 	return records, nil
+}
+
+func estimateAcquired(encoder *kafka.Encoder, a *sharegroup.Acquired) (total int) {
+	for _, r := range a.Ranges {
+		size, _ := estimateRecords(encoder, &call.FetchResult{Batches: r.Batches, Offset: r.From, Next: r.To})
+		total += size
+	}
+	return total
 }
 
 func (f *shareFetcher) respond(resp *kmsg.ShareFetchResponse) {

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -73,9 +74,14 @@ type Rates struct {
 	CatchUpIn       time.Duration // 0: the backlog does not shrink
 }
 
-// Of diagnoses a subscription.
-func Of(r *call.GetSubscriptionResult) Diagnosis {
+// Of diagnoses a subscription that has no push worker, or one that is not blocked.
+func Of(r *call.GetSubscriptionResult) Diagnosis { return WithPush(r, "") }
+
+// WithPush diagnoses a subscription whose push worker is blocked for a reason, unless that is empty. The coordinator
+// cannot know the reason: to it, such a worker is a consumer that has stopped pulling.
+func WithPush(r *call.GetSubscriptionResult, blockedBy string) Diagnosis {
 	s := newSubject(r)
+	s.pushBlockedBy = blockedBy
 	d := s.diagnose()
 	if concernsHandlers := d.Cause != OK && d.Cause != Paused && d.Cause != Blocked; concernsHandlers && s.locksExpire() {
 		d.Advice = strings.TrimSpace("Locks expire before the share consumers acknowledge their records. " +
@@ -92,6 +98,10 @@ func (s *subject) locksExpire() bool {
 }
 
 func (s *subject) diagnose() Diagnosis {
+	if s.pushBlockedBy != "" {
+		// An unavailable partition also blocks the worker. Neither ends with a pause.
+		return *cmp.Or(s.blocked(), s.pushBlocked())
+	}
 	if s.health.Pause.Paused {
 		return s.paused()
 	}
@@ -122,6 +132,7 @@ type subject struct {
 	health          *call.Health
 	settings        *model.SubscriptionSettings
 	ref             string
+	pushBlockedBy   string
 	backlog, leased uint64
 
 	hungAfter, alarmAfter, noticeAfter time.Duration

@@ -155,3 +155,31 @@ func TestCauses(t *testing.T) {
 		}
 	}
 }
+
+func TestABlockedPushIsAnAlarm(t *testing.T) {
+	for name, stage := range map[string]func(*sample){
+		"with its member": func(*sample) {},
+		"idle":            func(s *sample) { s.p.Lag = 0 },
+		"unattended":      func(s *sample) { s.Description.Members = nil },
+		"paused":          func(s *sample) { s.Description.Health.Pause.Paused = true },
+		"version 5":       func(s *sample) { s.Description.Health = call.Health{} },
+	} {
+		s := newSample()
+		s.Subscription.Settings.Push.URL = "http://h"
+		stage(s)
+		d := WithPush(&s.GetSubscriptionResult, "push is off")
+		if d.Cause != Blocked || !d.Alarm || d.Summary != "Push is blocked: push is off." {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestARemovedEndpointIsNamed(t *testing.T) {
+	s := newSample()
+	s.Subscription.Settings.Push.Concurrency = 4
+	s.Description.Health.UnattendedFor = time.Minute
+	s.Description.Members = nil
+	if d := Of(&s.GetSubscriptionResult); d.Cause != NoConsumer || !strings.Contains(d.Advice, "removed the push") {
+		t.Errorf("%+v", d)
+	}
+}

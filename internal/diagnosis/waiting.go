@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // This file finds messages that are not being delivered.
@@ -47,6 +48,11 @@ func (s *subject) blocked() *Diagnosis {
 	return nil
 }
 
+func (s *subject) pushBlocked() *Diagnosis {
+	return &Diagnosis{Cause: Blocked, Alarm: true, Summary: sentence("Push is blocked: " + s.pushBlockedBy),
+		Advice: "The endpoint is not at fault, and delivery resumes when that is repaired."}
+}
+
 func (s *subject) noConsumer() *Diagnosis {
 	if s.isWaitingToPush() {
 		waited := s.health.Failing.LastAgo
@@ -67,6 +73,9 @@ func (s *subject) noConsumer() *Diagnosis {
 	if s.isPush() {
 		d.Summary = "Nothing is being pushed, with " + FormatMessages(s.backlog) + " waiting"
 		d.Advice = fmt.Sprintf("See the push status in `tapedeck subscription get %s`.", s.ref)
+	}
+	if hasLostEndpoint := !s.isPush() && s.settings.Push != (model.Push{}); hasLostEndpoint {
+		d.Advice = "A Pub/Sub client has removed the push endpoint. Set one again, or start a consumer."
 	}
 	if oldest, _ := s.worst(0, s.age); oldest != nil {
 		d.Summary += " for up to " + FormatDuration(s.age(oldest))

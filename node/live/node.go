@@ -155,14 +155,15 @@ func (n *Node) start(h engine.Host) {
 		Down:     func(peer model.NodeID) { e.Event(core.PeerDown{Peer: peer}) },
 		Responds: func(peer model.NodeID, sign string) { e.Event(core.PeerResponds{Peer: peer, Sign: sign}) },
 	})
+	n.push = pusher.Start(pusher.Config{Engine: e, Control: n.control, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
+		Connections: cfg.pushConnections(), Bytes: int(n.control.Budgets.PushBytes)})
 	n.metrics.Watch(metrics.Sources{Engine: e, Network: n.directory.Net, Control: n.control, FS: cfg.FS,
-		Memory: cfg.Memory, Tiered: cfg.ObjectStore != nil, Log: n.log, OnCatalog: n.guard.AuditJoins})
+		Memory: cfg.Memory, Tiered: cfg.ObjectStore != nil, Log: n.log, OnCatalog: n.guard.AuditJoins,
+		PushBlockedBy: n.push.BlockedBy})
 	if n.credentials != nil {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")
 		e.Go(func() { n.credentials.Watch(e.Context()) })
 	}
-	n.push = pusher.Start(pusher.Config{Engine: e, Control: n.control, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
-		Connections: cfg.pushConnections(), Bytes: int(n.control.Budgets.PushBytes)})
 	n.metrics.Registerer.MustRegister(monitor.Collector(n.push.Collect))
 	d := &services.Dispatcher{
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,

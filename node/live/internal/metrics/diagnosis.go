@@ -11,8 +11,8 @@ import (
 
 // reportDiagnosis reports why a subscription is behind. Only the current cause has a series, which keeps their
 // number independent of the number of causes.
-func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult) {
-	ref, d := r.Subscription.Ref(), diagnosis.Of(r)
+func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult, pushBlockedBy string) {
+	ref, d := r.Subscription.Ref(), diagnosis.WithPush(r, pushBlockedBy)
 	cause := to.Gauge("tapedeck_subscription_diagnosis", "Always 1; the label is the diagnosis's current cause.",
 		"subscription", "cause")
 	cause(1, ref, d.Cause.String())

@@ -28,8 +28,9 @@ func (m *Metrics) collectLags(to monitor.Sink) {
 		workers.Go(func() {
 			for ref := range refs {
 				if r, err := m.sources.Engine.Submit(ctx, &call.GetSubscription{Subscription: ref}, 0); err == nil {
-					m.tellLag(to, r.(*call.GetSubscriptionResult), time.Now())
-					reportDiagnosis(to, r.(*call.GetSubscriptionResult))
+					described := r.(*call.GetSubscriptionResult)
+					m.tellLag(to, described, time.Now())
+					reportDiagnosis(to, described, m.sources.PushBlockedBy(&described.Subscription))
 				}
 			}
 		})

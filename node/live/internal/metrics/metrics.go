@@ -103,6 +103,8 @@ type Sources struct {
 	Log     *slog.Logger
 	// OnCatalog is called on the event loop with each sample that knows a metadata leader.
 	OnCatalog func(model.Catalog)
+	// PushBlockedBy returns why a subscription's push worker is blocked, or "".
+	PushBlockedBy func(*model.Subscription) string
 }
 
 // Watch registers the metrics of a running node and starts to sample its health.

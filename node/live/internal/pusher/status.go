@@ -29,6 +29,17 @@ func (p *Pusher) Status(ctx context.Context, id model.SubscriptionID) *tapedeckv
 	return nil
 }
 
+// BlockedBy returns why this node cannot push a subscription that it coordinates, or "" if nothing blocks it.
+func (p *Pusher) BlockedBy(s *model.Subscription) string {
+	if s.Settings.Push.URL == "" {
+		return ""
+	}
+	if status, _ := p.describe(s); status.GetState() == tapedeckv1.PushState_PUSH_STATE_BLOCKED {
+		return status.GetReason()
+	}
+	return ""
+}
+
 func (p *Pusher) describe(s *model.Subscription) (*tapedeckv1.PushStatus, push.Status) {
 	var status push.Status
 	var began time.Time

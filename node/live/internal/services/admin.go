@@ -134,7 +134,7 @@ func (n admin) GetSubscription(
 		return nil, err
 	}
 	out := n.fromGetSubscription(r, keep, time.Now())
-	out.PushStatus = n.pushStatus(ctx, r)
+	n.describePush(ctx, r, out)
 	return out, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/internal/pushsecret"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 )
@@ -75,10 +76,14 @@ func (d *Dispatcher) checkPush(ctx context.Context, c call.Client) *model.Error 
 	return nil
 }
 
-// pushStatus adds the coordinator's state to the worker's. To a worker, a pause looks like an idle topic.
-func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResult) *tapedeckv1.PushStatus {
+// describePush sets the push status, and the diagnosis if the worker is blocked. It adds the coordinator's state to
+// the worker's, because to a worker, a pause looks like an idle topic.
+func (d *Dispatcher) describePush(
+	ctx context.Context, r *call.GetSubscriptionResult, out *tapedeckv1.GetSubscriptionResponse,
+) {
 	if r.Subscription.Settings.Push.URL == "" {
-		return keptPushStatus(r.Subscription.Settings.Push)
+		out.PushStatus = keptPushStatus(r.Subscription.Settings.Push)
+		return
 	}
 	status, health := d.workerStatus(ctx, &r.Subscription), &r.Description.Health
 	state := status.GetState()
@@ -87,6 +92,7 @@ func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResu
 	switch {
 	case state == tapedeckv1.PushState_PUSH_STATE_BLOCKED:
 		// Its reason outlasts a pause.
+		out.Diagnosis = fromDiagnosis(diagnosis.WithPush(r, status.GetReason()))
 	case health.Pause.Paused:
 		// PUSH_STATE_PAUSED would mean that the endpoint is down and gets probes.
 		status.State = tapedeckv1.PushState_PUSH_STATE_BLOCKED
@@ -96,7 +102,7 @@ func (d *Dispatcher) pushStatus(ctx context.Context, r *call.GetSubscriptionResu
 		status.State = tapedeckv1.PushState_PUSH_STATE_PAUSED
 		status.NextProbeTime = timestamppb.New(time.Now().Add(health.Breaker.ProbeIn))
 	}
-	return status
+	out.PushStatus = status
 }
 
 // keptPushStatus describes the push settings of a pull subscription, or returns nil if it has none. They are not

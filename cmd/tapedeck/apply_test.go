@@ -36,11 +36,33 @@ func TestApplyAsksAndReportsDifferences(t *testing.T) {
 	expect("no\n", short, 1, "nothing was changed")
 	expect(shortened, "apply -f -", 1, "pass --yes")
 	expect("", short+" --prune b", 2, "final *")
-	expect("", long+" --dry-run --prune *", 0, "matches")
+	expect("", long+" --dry-run --prune *", 0, "quotas are not pruned, because no file has that section\nno changes")
 	expect("yes\n", short, 0, "made 2 changes")
 	expect("", short+" --prune b*", 1, "delete topic b")
 	expect("", short+" --prune b* --yes", 0, "made 1 change")
 	expect("", "dump", 0, "topics:\n  - name: a\n    replicas: 1\n  - name: c\n    replicas: 1\nsubscriptions: []\n")
+}
+
+// lateAnswer is a user who does something else before typing yes.
+type lateAnswer func()
+
+func (a lateAnswer) Read(p []byte) (int, error) {
+	a()
+	return copy(p, "yes\n"), io.EOF
+}
+
+func TestApplyPlansAgainAfterItsQuestion(t *testing.T) {
+	t.Parallel()
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
+	s.ok("", "topic create a --replicas 1 --retention 30d")
+	answer := lateAnswer(func() { s.run("", "topic", "update", "a", "--retention", "forever") })
+	var out bytes.Buffer
+	args := []string{"apply", "-f", configFile(t, "topics: [{name: a, replicas: 1}]"), "--server", s.server}
+	code := run(t.Context(), args, &cli.Stdio{In: answer, Out: &out, Err: &out})
+	if code != 1 || !strings.Contains(out.String(), "the cluster has changed") {
+		t.Errorf("exit code %d after:\n%s", code, &out)
+	}
+	s.ok("", "dump", "retention: forever")
 }
 
 func TestFieldsOfFilesFollowTheFlags(t *testing.T) {

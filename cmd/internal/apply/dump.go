@@ -23,6 +23,9 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	if err != nil {
 		return nil, nil, err
 	}
+	if notes, err = s.checkView(); err != nil {
+		return nil, nil, err
+	}
 	for _, ref := range sortedKeys(s.subscriptions) {
 		sub := s.subscriptions[ref]
 		if sub.discardsMessages {
@@ -52,6 +55,22 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	}
 	text, err = encode(root, asJSON)
 	return text, notes, err
+}
+
+// checkView says that the caller sees only a part of the cluster. To see nothing is an error, because the dump would
+// look like that of an empty cluster.
+func (c *caller) checkView() (notes []string, err error) {
+	if c.groupsOmitted {
+		notes = append(notes, groupsOmittedText)
+	}
+	if c.seesNothing() {
+		denial := fmt.Sprintf("principal %q has no permission on any topic", c.principal)
+		return nil, errors.New(strings.Join(append([]string{denial}, notes...), "\n  "))
+	}
+	if !c.permissions.ShowSubscription("*") {
+		notes = append(notes, fmt.Sprintf("topics and subscriptions that principal %q cannot see are left out", c.principal))
+	}
+	return notes, nil
 }
 
 func encode(root *yaml.Node, asJSON bool) ([]byte, error) {

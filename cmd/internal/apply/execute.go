@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"sync"
 
 	"connectrpc.com/connect/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // concurrentRequests lets the cluster commit many changes with one write.
@@ -21,29 +24,42 @@ func (p *Plan) Execute(ctx context.Context, cl *client.Client, done func(c *Chan
 	if err := p.Check(); err != nil {
 		return err
 	}
-	var mu sync.Mutex
-	made := 0
+	e := execution{client: cl, done: done}
 	for rest := p.Changes; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].stage == rest[0].stage {
 			n++
 		}
-		err := executeStage(ctx, cl, rest[:n], func(c *Change, warnings []string) {
-			mu.Lock()
-			defer mu.Unlock()
-			made++
-			done(c, warnings)
-		})
-		if err != nil {
-			return fmt.Errorf("%w\n  stopped after %d of %d changes; repeat the command to make the others", err, made,
-				len(p.Changes))
+		if err := e.runStage(ctx, rest[:n]); err != nil {
+			return fmt.Errorf("%w\n  %s", err, e.summary(len(p.Changes)))
 		}
 		rest = rest[n:]
 	}
 	return nil
 }
 
-func executeStage(ctx context.Context, cl *client.Client, changes []*Change, done func(*Change, []string)) error {
+// execution counts the outcomes of a plan's changes.
+type execution struct {
+	client *client.Client
+	done   func(*Change, []string)
+
+	mu            sync.Mutex
+	made, unknown int
+	isRefused     bool // repeating the command will fail in the same way
+}
+
+func (e *execution) summary(total int) string {
+	text := fmt.Sprintf("stopped after %d of %d changes", e.made, total)
+	if e.unknown > 0 {
+		text += fmt.Sprintf(", and %d more may have been made", e.unknown)
+	}
+	if e.isRefused {
+		return text + "; the others cannot be made until that cause is removed"
+	}
+	return text + "; repeat the command to make the others"
+}
+
+func (e *execution) runStage(ctx context.Context, changes []*Change) error {
 	// Running requests use ctx, so that a failure does not leave their outcome unknown.
 	group, failed := errgroup.WithContext(ctx)
 	group.SetLimit(concurrentRequests)
@@ -52,32 +68,79 @@ func executeStage(ctx context.Context, cl *client.Client, changes []*Change, don
 			if failed.Err() != nil {
 				return ctx.Err()
 			}
-			var warnings []string
-			err := untilKnown(ctx, func() (err error) {
-				warnings, err = c.run(ctx, cl)
-				return err
-			})
-			isAlreadyDeleted := c.Action == remove && hasCode(err, connect.CodeNotFound)
-			if err != nil && !isAlreadyDeleted {
-				return fmt.Errorf("%s: %w", problem{c.at, c.subject()}, err)
-			}
-			done(c, warnings)
-			return nil
+			return e.runChange(ctx, c)
 		})
 	}
 	return group.Wait()
 }
 
-// untilKnown repeats a change whose outcome is unknown, as after an election. The client does not, because it
-// cannot know that making a change twice does no harm. It does wait for the new leader.
+func (e *execution) runChange(ctx context.Context, c *Change) error {
+	var warnings []string
+	wasUnknown := false
+	err := untilKnown(ctx, func() (err error) {
+		warnings, err = c.run(ctx, e.client)
+		wasUnknown = wasUnknown || isUnknown(err)
+		return err
+	})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if isAlreadyDeleted := c.Action == remove && hasCode(err, connect.CodeNotFound); err == nil || isAlreadyDeleted {
+		e.made++
+		e.done(c, warnings)
+		return nil
+	}
+	if wasUnknown {
+		e.unknown++
+	}
+	e.isRefused = e.isRefused || isLasting(err)
+	return fmt.Errorf("%s: %w", problem{c.at, c.subject()}, c.inFileTerms(err))
+}
+
+// untilKnown repeats a change whose outcome is unknown, as after an election or a broken connection. The client does
+// not, because it cannot know that making a change twice does no harm. It does turn to another node.
 func untilKnown(ctx context.Context, change func() error) error {
 	const maxAttempts = 3
 	for attempt := 1; ; attempt++ {
 		err := change()
-		e, ok := errors.AsType[*client.Error](err)
-		isUnknown := ok && e.Reason == client.ReasonUnknownOutcome
-		if !isUnknown || attempt == maxAttempts || ctx.Err() != nil {
+		if !isUnknown(err) || attempt == maxAttempts || ctx.Err() != nil {
 			return err
 		}
 	}
+}
+
+func isUnknown(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Maybe || e.Reason == client.ReasonUnknownOutcome)
+}
+
+// isLasting reports whether the cluster has refused a change for a reason that neither time nor a new plan removes.
+func isLasting(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Retryable() {
+		return false
+	}
+	return slices.Contains([]connect.Code{connect.CodeInvalidArgument, connect.CodeFailedPrecondition,
+		connect.CodePermissionDenied, connect.CodeUnauthenticated, connect.CodeResourceExhausted,
+		connect.CodeUnimplemented}, e.Code)
+}
+
+// forceAdvice matches the broker's advice to force a deletion, which apply never does.
+var forceAdvice = regexp.MustCompile(`, or pass force( to delete them along with it|, which [^;]*)?`)
+
+// inFileTerms rewords a refusal with the names of fields. The result does not wrap it, because the command line
+// would add advice about the flags of other commands.
+func (c *Change) inFileTerms(err error) error {
+	e, ok := errors.AsType[*client.Error](err)
+	aboutRequest := []connect.Code{connect.CodeInvalidArgument, connect.CodeFailedPrecondition, connect.CodeAlreadyExists}
+	if !ok || e.Reason != "" || !slices.Contains(aboutRequest, e.Code) {
+		return err
+	}
+	refusal := &model.Error{Field: e.Field, Message: forceAdvice.ReplaceAllString(e.Message, "")}
+	switch c.Kind {
+	case topics.noun:
+		return errors.New(topics.refusal(c.at, refusal).text)
+	case subscriptions.noun:
+		return errors.New(subscriptions.refusal(c.at, refusal).text)
+	}
+	return errors.New(refusal.Message)
 }

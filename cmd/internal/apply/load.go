@@ -20,6 +20,12 @@ type Files struct {
 	rules         map[auth.Rule]source
 	quotas        map[string]declared[auth.Quota]
 	sections      map[string]source // where each first appears, even if it is empty
+	blank         []source          // the files without a section
+}
+
+func (f *Files) has(section string) bool {
+	_, ok := f.sections[section]
+	return ok
 }
 
 // Stdin is the path that stands for standard input.
@@ -102,10 +108,15 @@ func (l *loader) read(name string, r io.Reader) {
 		return
 	}
 	p := newParser(name, text, &l.found)
+	isBlank := true
 	for _, document := range p.documents() {
 		for _, e := range p.entries(document) {
+			isBlank = false
 			l.readSection(p, e)
 		}
+	}
+	if isBlank {
+		l.blank = append(l.blank, source{file: name})
 	}
 }
 

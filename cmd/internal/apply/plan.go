@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,7 +18,11 @@ import (
 type Plan struct {
 	Changes []*Change // in the order of execution
 	Notes   []string
-	denied  problems
+	// Unpruned says what stays although it is within the prefixes to prune.
+	Unpruned []string
+	denied   problems
+	files    *Files
+	prune    Scope
 }
 
 // Change creates, updates or deletes one resource.
@@ -29,6 +34,7 @@ type Change struct {
 	// Losses describes what the change deletes for good. A user must confirm it.
 	Losses []string `json:"losses,omitempty"`
 
+	id    uint64 // of the existing topic or subscription
 	at    source
 	stage stage
 	// definition is the resource after the change, as a request. It is nil for a deletion.
@@ -101,9 +107,7 @@ func (p *Plan) Check() error { return p.denied.err() }
 
 type planner struct {
 	Plan
-	files *Files
 	have  *state
-	prune Scope
 	found problems
 }
 
@@ -114,7 +118,8 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) 
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{files: files, have: have, prune: prune}
+	p := &planner{Plan: Plan{files: files, prune: prune}, have: have}
+	p.checkPruning()
 	p.planTopics()
 	p.planPolicy()
 	p.planSubscriptions()
@@ -125,13 +130,35 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) 
 	if err := p.checkCluster(ctx, cl); err != nil {
 		return nil, err
 	}
+	if have.groupsOmitted && len(p.found)+len(p.denied) > 0 {
+		p.denied.addf(source{}, groupsOmittedText)
+	}
 	if len(p.found) > 0 {
 		return nil, append(p.found, p.denied...).err()
 	}
 	return &p.Plan, nil
 }
 
-func (p *planner) add(c *Change) { p.Changes = append(p.Changes, c) }
+// Recheck plans again, and returns an error unless the changes are the same, to the same resources. A plan is only as
+// current as its reading of the cluster, so one that has waited for a person needs this.
+func (p *Plan) Recheck(ctx context.Context, cl *client.Client) error {
+	fresh, err := NewPlan(ctx, cl, p.files, p.prune)
+	if err != nil {
+		return err
+	}
+	isSame := func(a, b *Change) bool { return a.id == b.id && a.String() == b.String() }
+	if !slices.EqualFunc(p.Changes, fresh.Changes, isSame) {
+		return errors.New("nothing was changed: the cluster has changed since the plan was printed; repeat the command")
+	}
+	return fresh.Check()
+}
+
+func (p *planner) add(c *Change) {
+	if c.Kind == topics.noun || c.Kind == subscriptions.noun {
+		c.id = p.have.ids[c.Name]
+	}
+	p.Changes = append(p.Changes, c)
+}
 
 // need records a denial unless the caller has a permission.
 func (p *planner) need(c *Change, permission auth.Permission, resource string) {

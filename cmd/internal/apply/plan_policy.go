@@ -16,6 +16,7 @@ func (p *planner) planPolicy() {
 	if p.manages(grants.section) {
 		p.grantRules()
 		p.revokeRules()
+		p.noteKeptRules()
 	}
 	if p.manages(quotas.section) {
 		p.planQuotas()

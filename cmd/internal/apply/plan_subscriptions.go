@@ -35,11 +35,16 @@ func (p *planner) planSubscriptions() {
 
 func (p *planner) prunesSubscription(ref string) bool {
 	_, isDeclared := p.files.subscriptions[ref]
-	if have := p.have.subscriptions[ref]; have.isCreatedByShareGroup {
-		// The group would create it again at the end of the topic, and skip its backlog.
-		return !isDeclared && p.prunesTopic(have.topic())
+	have := p.have.subscriptions[ref]
+	switch {
+	case isDeclared:
+		return false
+	case p.prunesTopic(have.topic()):
+		return true
+	case have.isCreatedByShareGroup:
+		return false // the group would create it again at the end of the topic, and skip its backlog
 	}
-	return !isDeclared && p.prune.covers(ref)
+	return p.files.has(subscriptions.section) && p.prune.covers(ref)
 }
 
 // checkReferences checks the topics of the subscriptions that will exist, and returns their dead-letter routes.
@@ -97,7 +102,7 @@ func (p *planner) canComparePush(have *subscription, want declared[subscription]
 	case !p.have.may(auth.Manage, have.ref):
 		p.found.addf(want.at, "comparing the push settings of %s needs the manage permission", have.ref)
 	case have.isPushUncertain():
-		p.found.addf(want.at, "comparing the push settings of %s needs a node of release 0.6.0 or later", have.ref)
+		p.refuseOlderNode(want.at, have.ref)
 	default:
 		return true
 	}

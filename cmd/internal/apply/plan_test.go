@@ -197,7 +197,7 @@ rules:
 quotas: [{principal: g.p, connections: 100}]`)
 	const kept = "topics: [{name: g.a, replicas: 1}]\n"
 	wantText(t, admin.apply(kept+"rules: []\nquotas: []"), "")
-	wantText(t, admin.apply(kept, "g*"), `delete subscription g.a/s
+	wantText(t, admin.apply(kept+"subscriptions: []", "g*"), `delete subscription g.a/s
   ! deletes its cursors and snapshots
 delete subscription g.b/s
   ! deletes its cursors and snapshots
@@ -208,7 +208,7 @@ delete topic g.b
 	wantText(t, admin.apply("rules: []", "group:*"), "delete rule p consume group:g.x")
 	_, err := admin.as("g.p").plan("rules: []", "*")
 	wantError(t, err, `would revoke the admin permission of "g.p"`)
-	admin.apply("rules: []\nquotas: []", "*")
+	admin.apply("topics: []\nsubscriptions: []\nrules: []\nquotas: []", "*")
 	wantText(t, admin.dump(), "topics: []\nsubscriptions: []\nrules: []\nquotas: []\n")
 }
 
@@ -246,8 +246,8 @@ rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: 
 	team := admin.as("team")
 	const own = "topics: [{name: team-a.t, replicas: 1}, {name: team-a.dead, replicas: 1}]\nsubscriptions:\n"
 	team.apply(own+"- {name: team-a.t/old}", "team-a.*")
-	team.apply(own+"- {name: team-a.t/s}", "*")
-	team.wantNoChanges(team.plan(team.dump(), "*"))
+	team.apply(own+"- {name: team-a.t/s}", "team-a.*")
+	team.wantNoChanges(team.plan(team.dump(), "team-a.*"))
 	_, err := team.plan("topics: [{name: other, replicas: 1}, {name: team-a.wide}]\nquotas: []")
 	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other",
 		"a.yaml:1: topic team-a.wide needs 3 nodes", "a.yaml:2: principal \"team\" lacks")
@@ -296,7 +296,7 @@ rules:
 	wantError(t, err, "lacks the admin permission")
 	_, err = team.plan("topics: [{name: other, replicas: 1, retention: 1h}]")
 	wantError(t, err, "no permission on topic other")
-	team.wantNoChanges(team.plan("topics: []", "*"))
+	team.wantNoChanges(team.plan("topics: []", "team-a.*"))
 	wantText(t, team.dump(), "topics: []\nsubscriptions: []\n")
 	wantText(t, admin.dump(), before)
 }

@@ -36,7 +36,7 @@ func (p *planner) addTopicChange(c *Change) {
 
 func (p *planner) prunesTopic(name string) bool {
 	_, isDeclared := p.files.topics[name]
-	return !isDeclared && p.prune.covers(name)
+	return !isDeclared && p.files.has(topics.section) && p.prune.covers(name)
 }
 
 func (p *planner) updateTopic(have *topic, d declared[topic]) {

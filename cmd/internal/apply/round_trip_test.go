@@ -145,7 +145,7 @@ func (d *drawing) policy() {
 
 // draw replaces the cluster's resources. The rounds of a seed agree on everything that cannot change.
 func draw(u user, seed uint64, round uint32) (credentials []string) {
-	u.apply("rules: []\nquotas: []", "*")
+	u.apply("topics: []\nrules: []\nquotas: []", "*")
 	d := drawing{Rand: rand.New(rand.NewPCG(seed, uint64(round))), user: u}
 	var created []string
 	for _, i := range d.Perm(len(awkward))[2:] {
@@ -205,7 +205,7 @@ func TestRoundTrip(t *testing.T) {
 	original, duplicate := startThreeNodes(t), startThreeNodes(t)
 	var dumps strings.Builder
 	for seed := range *seeds {
-		duplicate.apply("rules: []\nquotas: []", "*")
+		duplicate.apply("topics: []\nrules: []\nquotas: []", "*")
 		for round := range uint32(2) {
 			t.Logf("seed %d, round %d", seed, round)
 			credentials := draw(original, seed, round)

@@ -40,13 +40,13 @@ func TestAShareGroupKeepsItsOwnSubscription(t *testing.T) {
 	}
 
 	wantText(t, admin.dump(), before)
-	admin.wantNoChanges(admin.plan(topic, "*"))
+	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 
 	admin.apply(topic + "subscriptions: [{name: jobs/workers, mode: shared, from: latest}]")
 	if dump := admin.dump(); !strings.Contains(dump, "jobs/workers") {
 		t.Errorf("a subscription that drops nothing is missing from\n%s", dump)
 	}
-	admin.wantNoChanges(admin.plan(topic, "*"))
+	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 	if changes := admin.apply("topics: []", "*"); !strings.Contains(changes, "delete subscription jobs/workers") {
 		t.Errorf("deleting the topic does not name its subscription:\n%s", changes)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -17,6 +18,8 @@ type state struct {
 	rules         []auth.Rule // with quotas, empty unless the caller is an admin
 	quotas        map[string]auth.Quota
 
+	// ids has the ID of each topic and subscription, which changes when a name is used again.
+	ids map[string]uint64
 	// orphans are the subscriptions whose topic a Pub/Sub client has deleted. They and the remains of
 	// their topics are not among the others, because no request could create them.
 	orphans map[string]bool
@@ -28,6 +31,16 @@ type caller struct {
 	isAuthenticated bool
 	principal       string
 	permissions     auth.Rules
+	groupsOmitted   bool
+}
+
+const groupsOmittedText = "rules for your groups do not apply: the issuer omits the groups from the token, " +
+	"because there are too many"
+
+// seesNothing reports whether no rule shows the caller a topic or a subscription.
+func (c *caller) seesNothing() bool {
+	showsTopics := func(r auth.Rule) bool { return !strings.HasPrefix(r.Resource, auth.GroupPrefix) }
+	return !slices.ContainsFunc(c.permissions, showsTopics)
 }
 
 func (c *caller) may(p auth.Permission, resource string) bool {
@@ -40,7 +53,9 @@ func readState(ctx context.Context, cl *client.Client) (*state, error) {
 		return nil, err
 	}
 	s := &state{
-		caller:        caller{me.GetAuthenticationEnabled(), me.GetPrincipal(), rulesFromAPI(me.GetRules())},
+		caller: caller{isAuthenticated: me.GetAuthenticationEnabled(), principal: me.GetPrincipal(),
+			permissions: rulesFromAPI(me.GetRules()), groupsOmitted: me.GetGroupsOmitted()},
+		ids:           map[string]uint64{},
 		topics:        map[string]topic{},
 		subscriptions: map[string]subscription{},
 		quotas:        map[string]auth.Quota{},
@@ -71,6 +86,7 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 	}
 	for _, t := range allTopics {
 		s.topics[t.GetName()] = topicFromAPI(t)
+		s.ids[t.GetName()] = t.GetTopicId()
 		if len(t.GetLabels()) > 0 {
 			s.withPubsubSettings++
 		}
@@ -83,6 +99,7 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 			continue
 		}
 		s.subscriptions[sub.ref] = sub
+		s.ids[sub.ref] = in.GetSubscriptionId()
 		if len(in.GetLabels()) > 0 || in.GetAlias() != "" || in.GetMinRetentionTime() != nil || in.GetExactlyOnceDelivery() {
 			s.withPubsubSettings++
 		}

@@ -52,14 +52,22 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 	if err != nil {
 		return err
 	}
-	if len(plan.Changes) == 0 {
-		p.std.Notef("the cluster matches the files")
-		return nil
-	}
 	for _, change := range plan.Changes {
 		if err := p.value(change, "%s", errtext.Escape(change.String(), "\n")); err != nil {
 			return err
 		}
+	}
+	for _, note := range plan.Unpruned {
+		p.std.Notef("note: %s", note)
+	}
+	switch {
+	case len(plan.Changes) > 0:
+	case len(plan.Unpruned) > 0:
+		p.std.Notef("no changes to make")
+		return nil
+	default:
+		p.std.Notef("the cluster matches the files")
+		return nil
 	}
 	warn(p.std, append(plan.Notes, plan.Denied()...))
 	changes := cli.Count(len(plan.Changes), "change")
@@ -67,8 +75,13 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 		p.std.Notef("dry run: %s to make", changes)
 		return cli.ExitCode(exitDifferences)
 	}
-	if err := c.confirm(ctx, p.std, plan.Lossy()); err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+	if plan.Lossy() > 0 && !c.Yes {
+		if err := c.confirm(ctx, p.std, plan.Lossy()); err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+		if err := plan.Recheck(ctx, cl); err != nil {
+			return err
+		}
 	}
 
 	var made atomic.Int64
@@ -90,9 +103,6 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 }
 
 func (c *applyCmd) confirm(ctx context.Context, std *cli.Stdio, lossy int) error {
-	if lossy == 0 || c.Yes {
-		return nil
-	}
 	question := fmt.Sprintf("%s, marked with !, can delete data for good", cli.Count(lossy, "change"))
 	if slices.Contains(c.File, apply.Stdin) {
 		return errors.New(question + "; pass --yes")

@@ -1,0 +1,61 @@
+package apply
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+// checkPruning refuses to prune with an incomplete view of the files or the cluster, and names the kinds that stay.
+func (p *planner) checkPruning() {
+	if len(p.prune) == 0 {
+		return
+	}
+	for _, file := range p.files.blank {
+		p.found.addf(file, "has no section, as after a failed command; --prune would delete what it should declare")
+	}
+	reaches := map[string]bool{grants.section: true, quotas.section: p.prune.covers("")}
+	for _, pattern := range p.prune {
+		if isOnlyForRules := strings.Contains(pattern, ":"); isOnlyForRules {
+			continue
+		}
+		reaches[subscriptions.section] = true
+		if !strings.Contains(pattern, "/") {
+			reaches[topics.section] = true
+		}
+		// No name has a *, so only a rule for everything with the prefix matches the pattern itself.
+		if !p.have.permissions.ShowSubscription(pattern) {
+			p.found.addf(source{}, "--prune '%s': principal %q cannot see all topics and subscriptions with that prefix",
+				pattern, p.have.principal)
+		}
+	}
+	for _, section := range sectionNames {
+		if !reaches[section] || p.files.has(section) {
+			continue
+		}
+		text := section + " are not pruned, because no file has that section"
+		if section == subscriptions.section && p.files.has(topics.section) {
+			text += "; those of a deleted topic are"
+		}
+		p.Unpruned = append(p.Unpruned, text)
+	}
+}
+
+// noteKeptRules names the rules that look as if a prefix for topics included them, such as group:team-a.x for team-a.*.
+func (p *planner) noteKeptRules() {
+	for _, pattern := range p.prune {
+		for _, kind := range []string{auth.GroupPrefix, auth.TransactionalIDPrefix} {
+			wider := Scope{kind + pattern}
+			isKept := func(r auth.Rule) bool {
+				_, isDeclared := p.files.rules[r]
+				return !isDeclared && wider.covers(r.Resource) && !p.prune.covers(r.Resource)
+			}
+			if slices.ContainsFunc(p.have.rules, isKept) {
+				p.Unpruned = append(p.Unpruned,
+					fmt.Sprintf("undeclared rules on %[1]s remain; to delete them, add --prune '%[1]s'", wider[0]))
+			}
+		}
+	}
+}

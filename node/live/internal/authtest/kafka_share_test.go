@@ -48,11 +48,11 @@ func TestAGroupsNameGivesNoAccessToASubscription(t *testing.T) {
 	admin.expect(t, success, "GetSubscription", `{"subscription":"t/theirs"}`)
 }
 
-func TestAGroupsDeadLettersGoOnlyWhereSomebodyCouldCopyThem(t *testing.T) {
+func TestAGroupsDeadLettersGoOnlyWhereItsManagerCouldCopyThem(t *testing.T) {
 	c := startKafka(t)
 	c.topics("mine")
 	manager := c.login(c.user("manager", "manage group:*", "publish mine"))
-	consumer := c.login(c.user("consumer", "consume group:*", "consume t"))
+	consumer := c.login(c.user("consumer", "consume group:*", "consume t", "publish mine"))
 	deadLetters := func(group, topic string) kmsg.Request {
 		return kafkatest.ConfigureGroup(group, "errors.deadletterqueue.topic.name", topic)
 	}
@@ -62,7 +62,7 @@ func TestAGroupsDeadLettersGoOnlyWhereSomebodyCouldCopyThem(t *testing.T) {
 	expectKafka(t, consumer, fetch("running"), kafka.None)
 	expectKafka(t, manager, deadLetters("running", "mine"), kafka.TopicAuthorizationFailed)
 	expectKafka(t, manager, deadLetters("later", "mine"), kafka.None)
-	expectKafka(t, consumer, fetch("later"), kafka.TopicAuthorizationFailed)
+	expectKafka(t, consumer, fetch("later"), kafka.InvalidRequest)
 
 	c.grant("manager", "consume t")
 	expectKafka(t, manager, deadLetters("running", "mine"), kafka.None)

@@ -30,14 +30,15 @@ type compactionRun struct {
 // written is the model of one message.
 type written struct {
 	batch.Message
-	sent time.Duration
+	sent        time.Duration
+	uncompacted time.Duration // the last time at which no replica was seen to have compacted it; see watchTombstones
 }
 
 // compaction updates and deletes keys while leaders fail. Every kind of reader must end with the latest
 // value of each key, also after a restore, and the disk must end with little more.
 func compaction(c *cluster) {
 	l, keys := &c.options.Limits, random.Pick(c.rand, 4, 15, 40)
-	l.SegmentBytes, l.SegmentAge = 2<<10, 2*time.Second
+	l.SegmentBytes, l.SegmentAge = 2<<10, random.Pick(c.rand, time.Second/2, 2*time.Second)
 	l.CompactionKeys, l.CompactionRate = random.Pick(c.rand, keys*3/4, 0), random.Pick(c.rand, 8<<10, 64<<10, 0)
 	c.options.Harm.MixedSettings = 0
 	if c.coin() {
@@ -50,6 +51,7 @@ func compaction(c *cluster) {
 	if c.Objects.Store != nil && c.coin() {
 		r.admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{LocalRetentionTime: time.Second}})
 	}
+	r.watchTombstones()
 	first := r.write(5)
 	r.configure(r.cleanup)
 	r.refused(model.InvalidArgument, publishTo(0, r.messages(1)...),
@@ -112,7 +114,7 @@ func (r *compactionRun) append(messages []batch.Message) *call.Publish {
 		r.equal("offset", r.must(q).(*call.PublishResult).Results[0].Offset, len(r.written))
 	}
 	for _, m := range messages {
-		r.written = append(r.written, written{m, r.Loop.Now})
+		r.written = append(r.written, written{Message: m, sent: r.Loop.Now})
 	}
 	r.sequence, r.batches = r.sequence+model.Sequence(len(messages)), r.batches+1
 	return q

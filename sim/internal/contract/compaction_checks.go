@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -104,12 +105,67 @@ func (r *compactionRun) restoreInPass() {
 		}
 	}
 	r.checkFetch()
+	r.watchTombstones()
 	r.producer, r.sequence = r.openProducer("p"), 0
 	r.write(2)
 }
 
+// watchTombstones requires that a tombstone stays for its retention after it is compacted, for as long as the current
+// world runs. A reader may have got the deleted value until then. Reads alone would rarely fall into a short lapse.
+func (r *compactionRun) watchTombstones() {
+	w, group := r.World, r.topic("t").Topic.Partitions[0]
+	var applied uint64
+	var compacted model.Offset
+	var look func()
+	look = func() {
+		for _, n := range w.Nodes {
+			if !n.Up || n.Host.Shard().Replica(group) == nil {
+				continue
+			}
+			if v := n.Host.Shard().Replica(group).View(); v.Applied > applied {
+				log := v.Machine.(*partition.Machine)
+				applied, compacted = v.Applied, max(compacted, log.CompactedEnd())
+				r.checkTombstones(log)
+			}
+		}
+		for o := compacted; o < r.end(); o++ {
+			r.written[o].uncompacted = w.Loop.Now
+		}
+		w.Loop.After(watchInterval, look)
+	}
+	look()
+}
+
+func (r *compactionRun) checkTombstones(log *partition.Machine) {
+	if log.Next() > r.end() { // a publish without a response yet may have replaced any tombstone
+		return
+	}
+	chunks, _ := log.Chunks()
+	replaced := map[string]bool{}
+	for o := r.end(); o > log.ReadStart(); o-- {
+		offset, m := o-1, &r.written[o-1]
+		mustStay := m.IsTombstone() && !replaced[string(m.Key)] && r.Loop.Now < m.uncompacted+tombstoneRetention
+		replaced[string(m.Key)] = true
+		if !mustStay || offset >= log.CompactedEnd() {
+			continue
+		}
+		// A chunk records its first tombstone, and they expire in the order of their offsets.
+		i := 0
+		for chunks[i].End <= offset {
+			i++
+		}
+		if first := chunks[i].Tombstone; first == 0 || first-1 > offset {
+			r.Violate(r.name, "the tombstone at offset %d is gone %v after its compaction", offset, r.Loop.Now-m.uncompacted)
+		}
+	}
+}
+
 // checkSettled requires that replaced messages, expired tombstones and unused chunks disappear.
 func (r *compactionRun) checkSettled() {
+	for range 4 { // no later write replaces these tombstones, so they expire, and at different times
+		r.write(2)
+		r.wait(r.rand.Between(0, 2*time.Second))
+	}
 	r.awaitCompacted()
 	r.wait(tombstoneRetention)
 	r.eventually("only live keys remain", func() bool {

@@ -57,6 +57,19 @@ func (c *cluster) finiteDisks() {
 	c.awaitStatus(true)
 }
 
+// refuseOneBatch leaves the leader of "t" above the threshold, but without room for a large batch, whose publisher
+// gives up. The disk may count as low while it holds up a write, but no longer.
+func (c *cluster) refuseOneBatch(low uint64) {
+	n := c.Node(c.topic("t").Partitions[0].Leader)
+	n.Disk.SetFree(low + low/8)
+	c.wait(3 * time.Second)
+	refusal := c.await(c.send(n, publishTo(0, batch.Message{Payload: make([]byte, low/4)})))
+	c.failed("a batch that does not fit", refusal.err, model.ReasonDiskFull)
+	c.eventually("a disk above the threshold is no longer low", func() bool { return !reports.Firing(n)[reports.DiskLow] })
+	n.Disk.SetFree(3 * low)
+	c.settle()
+}
+
 // slowCheckpoint fills the only node's disk while a checkpoint does not complete, so that the journal is
 // as long as it can get. After a crash, the node must have room to replay it.
 func (c *cluster) slowCheckpoint() {

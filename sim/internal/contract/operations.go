@@ -53,6 +53,7 @@ func fullDisks(c *cluster) {
 	c.options.Limits.FreeLow, c.options.Limits.FreeHigh, c.options.Harm.Full = low, 2*low, 1
 	c.start(1)
 	c.subscribe("s", settings{Mode: c.anyMode()})
+	c.refuseOneBatch(low)
 	leader := c.topic("t").Partitions[0].Leader
 	c.Node(leader).Disk.SetFree(low - 1)
 	c.eventually("a node with space leads", func() bool { return c.topic("t").Partitions[0].Leader != leader })

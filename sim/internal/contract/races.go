@@ -12,7 +12,7 @@ import (
 
 // stalledRaces stops all journals while a session or a subscription ends, so that the requests
 // before and after the end wait for replication together. The first attempt of each must get a
-// response, and no message may stay with a member that has left.
+// response, and no message may stay with a member that has left. Then pulls race each other.
 func stalledRaces(c *cluster) {
 	const count = 16
 	c.start(1)
@@ -39,6 +39,9 @@ func stalledRaces(c *cluster) {
 		}
 		c.admin(deletion)
 	}
+	for range 4 {
+		c.racePulls(count)
+	}
 }
 
 func (c *cluster) race(m *member, end call.Client) {
@@ -50,23 +53,76 @@ func (c *cluster) race(m *member, end call.Client) {
 			q = end
 		}
 		responses = append(responses, c.send(c.anyNode(), q))
-		advance := c.rand.IntN(3) == 0
-		for _, n := range c.Nodes {
-			if advance {
-				n.Unstall() // completes one write
-			}
-			n.Stalled = true
-		}
-		c.wait(c.rand.Between(0, 4*time.Millisecond))
+		c.stallBriefly()
 	}
-	for _, n := range c.Nodes {
-		n.Unstall()
-	}
-	c.wait(800 * time.Millisecond) // a gateway repeats a call after a second
+	c.endStall()
 	for i, r := range responses {
 		c.require(r.done && (r.err == nil || r.err.Code != model.Internal && i != steps/4),
 			"request %d: done=%t, %v", i, r.done, r.err)
 	}
+}
+
+// stallBriefly lets a moment pass with all journals stopped. At times they first complete one write.
+func (c *cluster) stallBriefly() {
+	advance := c.rand.IntN(3) == 0
+	for _, n := range c.Nodes {
+		if advance {
+			n.Unstall()
+		}
+		n.Stalled = true
+	}
+	c.wait(c.rand.Between(0, 4*time.Millisecond))
+}
+
+func (c *cluster) endStall() {
+	for _, n := range c.Nodes {
+		n.Unstall()
+	}
+	c.wait(800 * time.Millisecond) // a gateway repeats a call after a second
+}
+
+// racePulls is a race of pulls alone, of which some are repeated or abandoned. No other request ends a lease, so
+// the responses can be compared: no message uses an attempt, and the tries of a detached pull get one delivery.
+func (c *cluster) racePulls(steps int) {
+	c.subscribe("s", settings{Mode: model.ModeShared})
+	m := c.member(sub)
+	m.request.MaxMessages, m.request.Wait, m.request.PullSequence = 1, 0, 2 // a late pull 1 would start over
+	if c.coin() {
+		m.request.Detached = &call.Detached{Lease: 10 * time.Minute}
+	}
+	c.must(new(m.request))            // joins
+	deliveries := map[uint64]uint64{} // by pull sequence
+	check := func(sequence uint64, got *call.PullResult) {
+		for _, r := range got.Ranges {
+			if r.Attempt > 1 {
+				c.Violate(c.name, "offset %d has attempt %d, although no delivery of it has failed", r.From, r.Attempt)
+			}
+			earlier := deliveries[sequence]
+			if m.request.Detached != nil && earlier != 0 && earlier != got.Delivery {
+				c.Violate(c.name, "pull %d got the deliveries %d and %d", sequence, earlier, got.Delivery)
+			}
+			deliveries[sequence] = got.Delivery
+		}
+	}
+	m.request.PullSequence++
+	for range steps {
+		m.request.PullSequence += c.rand.Uint64N(2)
+		q := new(m.request)
+		abandon := c.Call(c.anyNode(), "contract", q, requestTimeout, func(result call.ClientResult, err *model.Error) {
+			if c.CheckError(q, err); err == nil {
+				check(q.PullSequence, result.(*call.PullResult))
+			}
+		})
+		if c.rand.IntN(3) == 0 {
+			c.Loop.After(c.rand.Between(0, 12*time.Millisecond), abandon)
+		}
+		c.stallBriefly()
+	}
+	c.endStall()
+	for m.request.MaxMessages = 0; len(m.pull()) > 0; {
+		check(m.request.PullSequence, m.last)
+	}
+	c.admin(&call.DeleteSubscription{Subscription: sub})
 }
 
 // anyRequest returns a random request about the member or a message of its last response.

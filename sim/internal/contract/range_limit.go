@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
 // rangeLimitMessages is enough for acks in random order to need many times the ranges that are allowed.
@@ -23,15 +24,27 @@ func (c *cluster) acksAtTheRangeLimit() {
 		c.options.Operator.Upgrade.From = version
 		c.start(1, func(n *node.Config) { n.Core.Limits.MaxAhead = limit })
 		c.equal("cluster version", c.status(c.anyNode()).ClusterVersion, version)
-		c.must(publishTo(0, make([]batch.Message, rangeLimitMessages)...))
-		c.repeatAcks(version, limit)
+		messages := make([]batch.Message, rangeLimitMessages)
+		for i := range messages {
+			messages[i].Key = random.Pick(c.rand, nil, []byte("a"), []byte("b"), []byte("c"))
+		}
+		c.must(publishTo(0, messages...))
+		c.repeatAcks(settings{Mode: c.anyMode()}, messages, version, limit)
+		c.repeatAcks(settings{Mode: model.ModeShared, KeyOrdered: true}, messages, version, limit)
 		c.sessionPassesTheRangeLimit()
 	}
 }
 
 // repeatAcks repeats fixed batches of acks, and compares the cursor after each with a set of acked offsets.
-func (c *cluster) repeatAcks(version compat.Version, limit int) {
-	c.subscribe("s", settings{Mode: c.anyMode(), AckDeadline: 10 * time.Minute, SessionTimeout: time.Minute})
+func (c *cluster) repeatAcks(s settings, messages []batch.Message, version compat.Version, limit int) {
+	s.SessionTimeout = time.Minute
+	c.subscribeExactly("s", s)
+	keys := make([]string, len(messages))
+	if s.KeyOrdered {
+		for i := range messages {
+			keys[i] = string(messages[i].Key)
+		}
+	}
 	m := c.member(sub)
 	c.equal("deliveries", len(m.pullAll()), rangeLimitMessages)
 	batches := make([]positions, 3)
@@ -42,7 +55,7 @@ func (c *cluster) repeatAcks(version compat.Version, limit int) {
 	for len(batches) > 0 {
 		before := acked.cursor()
 		batches = slices.DeleteFunc(batches, func(offsets positions) bool {
-			complete := acked.ack(offsets, limit, version)
+			complete := acked.ack(offsets, keys, limit, version)
 			q := &call.Ack{Subscription: sub, Member: "m", Generation: m.last.Generation, Offsets: offsets}
 			if complete {
 				c.must(q)
@@ -94,8 +107,8 @@ func (s ackedSet) add(offsets positions, limit int) bool {
 }
 
 // ack reports whether all offsets are acked. If they do not fit together, version 4 takes
-// each run of consecutive offsets that fits, in ascending order.
-func (s ackedSet) ack(offsets positions, limit int, version compat.Version) (complete bool) {
+// each run of consecutive offsets that fits, in ascending order. keys has the ordering key of each offset, or "".
+func (s ackedSet) ack(offsets positions, keys []string, limit int, version compat.Version) (complete bool) {
 	if s.add(offsets, limit) {
 		return true
 	}
@@ -103,15 +116,31 @@ func (s ackedSet) ack(offsets positions, limit int, version compat.Version) (com
 		return false
 	}
 	var run positions
+	refusedKeys := map[string]bool{}
 	for offset := range len(s) + 1 {
 		if at := span(offset, offset+1); slices.Contains(offsets, at[0]) {
 			run = append(run, at...)
 			continue
 		}
-		s.add(run, limit)
+		s.ackRun(run, keys, refusedKeys, limit)
 		run = nil
 	}
 	return false
+}
+
+// ackRun acks consecutive offsets if they fit, but only up to the first whose key had an earlier message refused.
+// That message may be delivered again, and the later ones of its key must be able to follow it.
+func (s ackedSet) ackRun(run positions, keys []string, refusedKeys map[string]bool, limit int) {
+	end := slices.IndexFunc(run, func(o call.PartitionOffset) bool { return !s[o.Offset] && refusedKeys[keys[o.Offset]] })
+	if end < 0 {
+		end = len(run)
+	}
+	s.add(run[:end], limit)
+	for _, o := range run {
+		if key := keys[o.Offset]; key != "" && !s[o.Offset] {
+			refusedKeys[key] = true
+		}
+	}
 }
 
 // sessionPassesTheRangeLimit has the client library ack more ranges than are allowed. The cursor must

@@ -12,6 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
+const staticKeepsPlace = "a static member keeps its place"
+
 // consumer reads a subscription through a session, processes, acks, crashes and
 // comes back.
 type consumer struct {
@@ -75,6 +77,9 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 			if racks := r.World.Opts.Operator.Placement.Racks; racks > 0 {
 				pull.Rack = fmt.Sprint("r", (number+life)%racks+1)
 			}
+		}
+		if _, endsSession := q.(*call.LeaveSubscription); endsSession && cfg.Static {
+			r.World.Violate(staticKeepsPlace, "%s ends its session when it stops", c.name)
 		}
 		c.judgeAck(q)
 	}

@@ -62,6 +62,21 @@ func (k *membershipChecker) member(id, instance string) *memberFacts {
 	return k.members[i]
 }
 
+// checkAwaitedAssignment compares two consecutive states of the group. While the leader computes a generation's
+// assignment, no member ID may enter that generation: the assignment would have nothing for it.
+func (k *membershipChecker) checkAwaitedAssignment(before, now *call.GroupDescription) {
+	awaitsAssignment := before.State == call.GroupCompleting && now.State == call.GroupCompleting
+	if !awaitsAssignment || before.Generation != now.Generation {
+		return
+	}
+	for _, m := range now.Members {
+		if !slices.ContainsFunc(before.Members, func(old call.GroupMember) bool { return old.ID == m.ID }) {
+			k.group.run.World.Violate(groupAgrees, "%s entered generation %d after its leader had got the members",
+				m.ID, now.Generation)
+		}
+	}
+}
+
 // exchange is a request about the group, with what was known when it was sent.
 type exchange struct {
 	*membershipChecker

@@ -163,6 +163,7 @@ func (g *groupLoad) watchCommits() {
 					generation, before.Generation)
 			}
 		}
+		g.membership.checkAwaitedAssignment(before, now)
 		g.owners.observe(now)
 		applied, before = view.Applied, now
 	}

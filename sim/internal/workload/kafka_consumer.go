@@ -145,7 +145,7 @@ func (c *kafkaConsumer) fetch(ready []int) {
 	}
 	p := ready[0]
 	q := &call.Fetch{Topic: c.load.topic, Partition: model.Partition(p), Offset: c.next[p], Unpacked: true,
-		MaxBytes: random.Pick[uint32](c.rand, 200, 1<<20), KafkaBatches: true, Unconfirmed: true}
+		MaxBytes: random.Pick[uint32](c.rand, 1, 200, 1<<20, 1<<20), KafkaBatches: true, Unconfirmed: true}
 	c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 		if err != nil {
 			c.failed(p, err)
@@ -157,6 +157,10 @@ func (c *kafkaConsumer) fetch(ready []int) {
 }
 
 func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) {
+	// The first batch may exceed the limit of bytes. Otherwise the consumer would repeat this fetch forever.
+	if len(read.Batches) == 0 && read.Next < read.HighWatermark {
+		return fmt.Sprintf("got no records, although the log ends at %d", read.HighWatermark)
+	}
 	encoder := kafka.Encoder{Unpack: world.Decompress, Gzip: world.Compress, Zstd: c.rand.IntN(4) > 0}
 	data, err := encoder.Append(nil, read)
 	if err != nil {

@@ -28,6 +28,9 @@ func writeAt(f *os.File, p []byte, at int64, sync bool) error {
 		if err == unix.EINTR {
 			continue
 		}
+		if err == unix.ENOSYS { // Linux before 4.6, or an emulator such as qemu-user 7.2
+			return writeThenSync(f, p, at, sync)
+		}
 		if err != nil {
 			return &os.PathError{Op: "write", Path: f.Name(), Err: err}
 		}

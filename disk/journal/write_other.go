@@ -8,12 +8,7 @@ import "os"
 func syncData(f *os.File) error { return f.Sync() }
 
 // writeAt writes, and makes durable what it writes if sync says so.
-func writeAt(f *os.File, p []byte, at int64, sync bool) error {
-	if _, err := f.WriteAt(p, at); err != nil || !sync {
-		return err
-	}
-	return syncData(f)
-}
+func writeAt(f *os.File, p []byte, at int64, sync bool) error { return writeThenSync(f, p, at, sync) }
 
 // pastCache says that writes go through the system's cache.
 func pastCache(*os.File, bool) bool { return false }

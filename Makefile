@@ -13,6 +13,9 @@ SAMPLE   ?= 1
 TEST_SEEDS ?= 1..20
 RACE_SEEDS ?= 1..4
 
+# Seeds that must give the same run on amd64 and arm64.
+ARM64_SEEDS ?= 1..8
+
 # Seeds over which every probe must have been hit.
 PROBE_SEEDS ?= 1..2000
 
@@ -42,7 +45,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs test-incidents test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-containers kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-tiering bench-security sqlstore stampede request-costs bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -122,6 +125,9 @@ test-systemd: ## follow the deployment page on three emulated Debian machines (a
 
 test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; 30 to 60 minutes)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
+
+test-arm64: ## run the demo, the storage tests, a data directory from amd64 and ARM64_SEEDS under qemu-user, which it installs (Debian, as root)
+	@GO='$(GO)' sh tools/arm64.sh $(ARM64_SEEDS)
 
 kubernetes-manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)
 	@bash tools/chart.sh

@@ -60,8 +60,8 @@ type Granted struct {
 	// Withheld says that the request's flow control has left out a partition, which the next ack may open.
 	Withheld bool
 	Idle     *IdleGrant // only if the request was Incremental, and then not always
-	// WaitLimit, unless it is 0, shortens the wait of a pull with a Scope. Its member's next messages depend on
-	// another of its requests, which a Kafka client may send only after this one.
+	// WaitLimit, unless it is 0, shortens the wait of a pull with a Scope. Its member's acks or next messages
+	// need another request, which a Kafka client may send only after this one.
 	WaitLimit time.Duration
 }
 

@@ -86,14 +86,11 @@ func (d *sharedDelivery) waitLimit(req *call.Grant, session uint64, b *backlog, 
 	if req.Scope == nil || deliveredAt == 0 || limit >= maxLinger {
 		return 0
 	}
-	if b.isolates(session) {
+	if holdsMessages := b.member(session).leased > 0; holdsMessages {
 		return limit
 	}
-	holds := b.member(session).leased > 0
 	for i := range d.st.partitions {
-		p := model.Partition(i)
-		mayAwaitAck := holds && b.partitions[i].takers != nil // a message waits for its key
-		if mayAwaitAck || (!req.Scope.Has(p) && d.known(b, p, t) > 0) {
+		if p := model.Partition(i); !req.Scope.Has(p) && d.known(b, p, t) > 0 {
 			return limit
 		}
 	}

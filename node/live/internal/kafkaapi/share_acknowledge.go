@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,6 +47,12 @@ func (ts *shareTopics) topic(id uuid) *shareTopic {
 		ts.list = append(ts.list, ts.byID[id])
 	}
 	return ts.byID[id]
+}
+
+func (ts *shareTopics) hasAcks() bool {
+	return slices.ContainsFunc(ts.list, func(t *shareTopic) bool {
+		return slices.ContainsFunc(t.partitions, func(p *sharePartition) bool { return len(p.batches) > 0 })
+	})
 }
 
 func (ts *shareTopics) has(id uuid, number model.Partition) bool {

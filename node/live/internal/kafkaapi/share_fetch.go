@@ -26,6 +26,10 @@ const (
 	maxAcquireMode = 1
 	// sharePause precedes another try after a pull that ended early without records.
 	sharePause = 50 * time.Millisecond
+	// maxWaitAfterAcks bounds the wait of a fetch with acknowledgements, because its response confirms them.
+	maxWaitAfterAcks = 10 * time.Millisecond
+	// minPullWait is for a fetch whose wait has run out. A pull without any wait can queue for much longer.
+	minPullWait = time.Millisecond
 	// maxShareWatches bounds the topics that one fetch waits for at a time. It polls the others.
 	maxShareWatches = maxParallel
 	// maxUnnamedErrors bounds a response's errors for partitions that are only in the session, and not in the request.
@@ -39,6 +43,7 @@ type shareFetcher struct {
 	session  *sharesession.Session
 	topics   shareTopics
 	deadline time.Time
+	mayWait  bool
 
 	recordsLeft, bytesLeft int
 	unnamedErrors          int
@@ -55,7 +60,8 @@ type shareSource struct {
 }
 
 func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchResponse) {
-	f := &shareFetcher{request: r, deadline: time.Now().Add(min(millis(max(0, req.MaxWaitMillis)), maxFetchWait)),
+	wait := min(millis(max(0, req.MaxWaitMillis)), maxFetchWait)
+	f := &shareFetcher{request: r, deadline: time.Now().Add(wait), mayWait: wait > 0,
 		recordsLeft: int(req.MaxRecords), bytesLeft: int(min(max(req.MaxBytes, 1), maxShareBytes))}
 	changes := f.decode(req)
 	refusal := checkShareFetch(req, &f.topics)
@@ -82,6 +88,9 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 		var cancel context.CancelFunc
 		f.calls, cancel = context.WithDeadline(r.ctx, f.deadline.Add(shareCallTimeout))
 		defer cancel()
+		if f.topics.hasAcks() {
+			f.deadline = time.Now().Add(min(wait, maxWaitAfterAcks))
+		}
 		f.collect(f.bindAll(*req.GroupID, fetched))
 	}
 	f.respond(resp)
@@ -116,12 +125,9 @@ func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []sharesessi
 }
 
 func checkShareFetch(req *kmsg.ShareFetchRequest, topics *shareTopics) *kafka.Error {
-	hasAcks := slices.ContainsFunc(topics.list, func(t *shareTopic) bool {
-		return slices.ContainsFunc(t.partitions, func(p *sharePartition) bool { return len(p.batches) > 0 })
-	})
 	hasLimits := req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0
 	switch {
-	case req.ShareSessionEpoch == sharesession.OpeningEpoch && hasAcks:
+	case req.ShareSessionEpoch == sharesession.OpeningEpoch && topics.hasAcks():
 		return kafka.Errorf(kafka.InvalidRequest, "a request that opens a share session cannot acknowledge records")
 	case req.IsRenewAck && hasLimits:
 		return kafka.Errorf(kafka.InvalidRequest, "a request that renews locks cannot wait or fetch")
@@ -192,8 +198,8 @@ func (f *shareFetcher) failSource(s shareSource, err *kafka.Error) {
 func (f *shareFetcher) collect(sources []shareSource) {
 	for len(sources) > 0 {
 		began, wait := time.Now(), time.Duration(0)
-		if len(sources) == 1 {
-			wait = max(0, time.Until(f.deadline))
+		if len(sources) == 1 && f.mayWait {
+			wait = max(minPullWait, time.Until(f.deadline))
 		}
 		sources = slices.DeleteFunc(sources, func(s shareSource) bool { return !f.pull(s, wait) })
 		if f.hasRecords || len(sources) == 0 || time.Until(f.deadline) <= 0 {
@@ -262,7 +268,7 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 		deadline = time.Time{}
 	}
 	err := f.retryThrottled(deadline, func() (err *model.Error) {
-		pull.Wait = min(wait, max(0, time.Until(f.deadline)))
+		pull.Wait = min(wait, max(minPullWait, time.Until(f.deadline)))
 		result, err = submit[*call.PullResult](f.calls, f.request, new(*pull), pull.Wait)
 		return err
 	})

@@ -337,3 +337,18 @@ func TestAShareSessionAndItsResponsesAreBounded(t *testing.T) {
 		equal(t, "the errors in a response", len(resp.Topics[0].Partitions), step+min(int(first), 1000))
 	}
 }
+
+func TestAFetchConfirmsItsAcknowledgementsWithoutWaitingForRecords(t *testing.T) {
+	c := start(t, 1)
+	a := c.shareMember("a", 0)
+	a.acquire(0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("v")), 0, 0)
+	equal(t, "the record", a.acquire(longWait), "v#1")
+	req := a.request(longWait)
+	req.Topics[0].Partitions[0].AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+		{AcknowledgeTypes: []int8{accept}}}
+	began := time.Now()
+	resp := call[*kmsg.ShareFetchResponse](a.conn, req)
+	equal(t, "the accept", resp.Topics[0].Partitions[0].AcknowledgeErrorCode, 0)
+	equal(t, "using the whole wait", time.Since(began) >= longWait*time.Millisecond, false)
+}

@@ -51,8 +51,10 @@ func TestIntegrationTheChartsOptionsAreValid(t *testing.T) {
 	shell{t: t}.run(`helm template other chart --set replicas=5,storage.className=fast,racksFromZones=true \
 		--set kafka.enabled=true,pubsub.enabled=true,publicCertificateSecretName=public,serviceAccountName=store \
 		--set 'extraArgs={--push-allow=public},extraEnv[0].name=A,extraEnv[0].value=b,imagePullSecrets[0].name=pull' \
+		--set automountServiceAccountToken=true \
 		--set 'nodeSelector.disk=ssd,tolerations[0].key=broker,tolerations[0].operator=Exists' >` + file)
 	shell{t: t}.run("kubernetes-validate --strict " + file)
+	shell{t: t}.run("grep -q 'automountServiceAccountToken: true' " + file)
 }
 
 // startCompose starts the services of compose.yaml and waits for their health checks.

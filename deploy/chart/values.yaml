@@ -43,6 +43,8 @@ prometheus:
 extraArgs: []
 extraEnv: []
 serviceAccountName: ""
+# Nodes need their token to accept Kubernetes service accounts through OIDC; see docs/operations/security.md.
+automountServiceAccountToken: false
 
 nodeSelector: {}
 tolerations: []

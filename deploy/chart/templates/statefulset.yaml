@@ -17,7 +17,7 @@ spec:
     spec:
       # Service links would define TAPEDECK_* variables, the prefix from which flags are read.
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true

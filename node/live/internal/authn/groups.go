@@ -2,7 +2,6 @@ package authn
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/tapedeck/tapedeck/core/auth"
 )
@@ -37,12 +36,17 @@ func findClaim(claims map[string]any, path string) any {
 	if value, ok := claims[path]; ok {
 		return value
 	}
-	name, rest, isNested := strings.Cut(path, ".")
-	nested, isObject := claims[name].(map[string]any)
-	if !isNested || !isObject {
-		return nil
+	// Any name in the path can contain dots, as Keycloak's client IDs often do.
+	for i := range len(path) {
+		nested, isObject := claims[path[:i]].(map[string]any)
+		if path[i] != '.' || !isObject {
+			continue
+		}
+		if value := findClaim(nested, path[i+1:]); value != nil {
+			return value
+		}
 	}
-	return findClaim(nested, rest)
+	return nil
 }
 
 // omitsGroups recognizes what Entra ID sends in place of too many groups: a reference to another service, as in

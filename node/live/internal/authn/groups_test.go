@@ -42,6 +42,8 @@ func TestTheTokensOfCommonIssuers(t *testing.T) {
 			token: claims{"token_use": "id", "cognito:groups": []string{"team-a"}}},
 		"a URL as the claim": {claim: "https://example.com/groups", want: []string{"a"},
 			token: claims{"https://example.com/groups": "a"}},
+		"a client ID with dots": {claim: "resource_access.td.example.com.roles", want: []string{"a"},
+			token: claims{"resource_access": claims{"td": claims{}, "td.example.com": claims{"roles": "a"}}}},
 		"a user without groups": {claim: "groups"},
 	} {
 		f := newFixture(t, OIDCConfig{GroupsClaim: c.claim})

@@ -75,6 +75,7 @@ func newKeyCache(cfg OIDCConfig, log *slog.Logger) *keyCache {
 type signatureCheck struct {
 	cache       *keyCache
 	signer      *keySet // that verified the token
+	tokenType   string  // the typ header
 	unavailable bool    // the token's key may be one that this node could not get
 	failure     error   // why the keys did not verify it; nil if the token could not be parsed
 }
@@ -85,6 +86,7 @@ func (c *signatureCheck) VerifySignature(ctx context.Context, text string) ([]by
 	if err != nil {
 		return nil, err
 	}
+	c.tokenType, _ = token.Signatures[0].Header.ExtraHeaders[jose.HeaderType].(string)
 	if set := c.cache.current.Load(); time.Now().Before(set.expires) {
 		if payload, err := set.verify(token); err == nil {
 			c.signer = set

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -106,7 +107,7 @@ func (o *OIDC) Verify(ctx context.Context, token string, hash auth.Hash) (auth.C
 	if err != nil {
 		return auth.Caller{}, o.refusal(token, check, err)
 	}
-	caller, err := o.callerOf(parsed)
+	caller, err := o.callerOf(parsed, check.tokenType)
 	if err != nil {
 		return caller, model.Errorf(model.Unauthenticated, "%v", err)
 	}
@@ -136,9 +137,12 @@ func (o *OIDC) refusal(token string, check *signatureCheck, err error) *model.Er
 		"and well-formed standard claims", o.cfg.Issuer)
 }
 
-func (o *OIDC) callerOf(token *oidc.IDToken) (auth.Caller, error) {
+func (o *OIDC) callerOf(token *oidc.IDToken, tokenType string) (auth.Caller, error) {
 	var claims map[string]any
 	_ = token.Claims(&claims) // a missing claim is reported below
+	if reportsEvent(tokenType, claims) {
+		return auth.Caller{}, errors.New("the OIDC token reports a logout or another event; send an ID or access token")
+	}
 	if !slices.Contains(audienceOf(token, claims), o.cfg.Audience) {
 		return auth.Caller{}, fmt.Errorf("the OIDC token needs the audience %q", o.cfg.Audience)
 	}
@@ -158,6 +162,14 @@ func (o *OIDC) callerOf(token *oidc.IDToken) (auth.Caller, error) {
 	expires := token.Expiry.Sub(time.Unix(0, 0)) // saturates, unlike UnixNano
 	return auth.Caller{Principal: auth.OIDCPrefix + name, Expires: model.Wall(expires),
 		Groups: groups, GroupsOmitted: omitted}, nil
+}
+
+// reportsEvent recognizes back-channel logout tokens and other security event tokens (RFC 8417). They have the
+// issuer, audience and subject of a login, but prove none. Their typ header is optional.
+func reportsEvent(tokenType string, claims map[string]any) bool {
+	tokenType = strings.TrimPrefix(strings.ToLower(tokenType), "application/")
+	_, hasEvents := claims["events"].(map[string]any)
+	return hasEvents || tokenType == "logout+jwt" || tokenType == "secevent+jwt"
 }
 
 // audienceOf also reads the access tokens of Amazon Cognito. They have no aud, and their client_id is the

@@ -109,3 +109,19 @@ func TestRegularExpressionsSeeTopicsThroughACLsAndGroups(t *testing.T) {
 	must(conn.Login("OAUTHBEARER", c.issuer.sign(nil)))
 	awaitTopics("the member has lost its group's topic", 2)
 }
+
+func TestCreatingATopicDoesNotShowItsConfiguration(t *testing.T) {
+	c := startKafka(t)
+	conn := c.login(c.user("ann", "kafka_create a*", "kafka_describe_configs a.described", "manage managed"))
+	for topic, isShown := range map[string]bool{"a.hidden": false, "a.described": true, "managed": true} {
+		req := &kmsg.CreateTopicsRequest{Version: 7,
+			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}}}
+		out := expectKafka(t, conn, req, kafka.None).(*kmsg.CreateTopicsResponse).Topics[0]
+		shown := out.ConfigErrorCode == 0 && len(out.Configs) > 0 && out.NumPartitions == 1
+		withheld := kafka.Code(out.ConfigErrorCode) == kafka.TopicAuthorizationFailed && len(out.Configs) == 0 &&
+			out.NumPartitions == -1 && out.ReplicationFactor == -1
+		if shown != isShown || withheld == isShown {
+			t.Errorf("%s: got %+v", topic, out)
+		}
+	}
+}

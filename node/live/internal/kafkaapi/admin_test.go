@@ -47,10 +47,12 @@ func TestTopicAdministration(t *testing.T) {
 	for _, want := range []kafka.Code{0, kafka.InvalidPartitions} {
 		equal(t, "CreatePartitions", call[*kmsg.CreatePartitionsResponse](c.conn, grow).Topics[0].ErrorCode, int16(want))
 	}
-	deleted := call[*kmsg.DeleteTopicsResponse](c.conn, &kmsg.DeleteTopicsRequest{TopicNames: []string{long, "T", "u"}})
+	deleted := call[*kmsg.DeleteTopicsResponse](c.conn,
+		&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{long, "T", "u"}})
 	for i, want := range []kafka.Code{0, kafka.PolicyViolation, kafka.UnknownTopicOrPartition} {
 		equal(t, "DeleteTopics", deleted.Topics[i].ErrorCode, int16(want))
 	}
+	equal(t, "advice", text(deleted.Topics[1].ErrorMessage), `topic "T" has the subscription T/s; delete them first`)
 	equal(t, "topics", topicCodes(c.metadata()), "T:0:2 t:0:4")
 }
 

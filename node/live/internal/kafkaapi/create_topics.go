@@ -71,6 +71,11 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 			out.TopicID = r.uuidOf(created.ID)
 		}
 	}
+	// Kafka withholds the topic's size along with its configuration.
+	if operations(r.authorizer()(kmsg.ACLResourceTypeTopic, t.Topic))&opDescribeConfigs == 0 {
+		out.ConfigErrorCode = int16(kafka.TopicAuthorizationFailed)
+		return nil
+	}
 	out.NumPartitions, out.ReplicationFactor = int32(partitions), int16(replicas)
 	out.Configs = make([]kmsg.CreateTopicsResponseTopicConfig, len(plan.Result))
 	for i, e := range plan.Result {

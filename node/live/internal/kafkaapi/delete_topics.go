@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
@@ -48,6 +49,9 @@ func (r *request) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteT
 			err = r.deleteByID(out)
 		default:
 			err = r.deleteByName(out)
+		}
+		if err != nil {
+			err = &kafka.Error{Code: err.Code, Message: errtext.WithoutForceAdvice(err.Message)}
 		}
 		out.ErrorCode, out.ErrorMessage = r.fail(err)
 	})

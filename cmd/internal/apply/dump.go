@@ -34,6 +34,10 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 			delete(s.subscriptions, ref)
 			continue
 		}
+		if sub.isCreatedByShareGroup {
+			notes = append(notes, fmt.Sprintf("a share group has created subscription %[1]s; where apply creates it, "+
+				"Kafka ACLs do not suffice, and its consumers need consume on %[1]s or %[2]s", ref, sub.topic()))
+		}
 		notes = append(notes, s.referToFiles(&sub)...)
 		s.subscriptions[ref] = sub
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"sync"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // concurrentRequests lets the cluster commit many changes with one write.
@@ -124,9 +124,6 @@ func isLasting(err error) bool {
 		connect.CodeUnimplemented}, e.Code)
 }
 
-// forceAdvice matches the broker's advice to force a deletion, which apply never does.
-var forceAdvice = regexp.MustCompile(`, or pass force( to delete them along with it|, which [^;]*)?`)
-
 // inFileTerms rewords a refusal with the names of fields. The result does not wrap it, because the command line
 // would add advice about the flags of other commands.
 func (c *Change) inFileTerms(err error) error {
@@ -135,7 +132,7 @@ func (c *Change) inFileTerms(err error) error {
 	if !ok || e.Reason != "" || !slices.Contains(aboutRequest, e.Code) {
 		return err
 	}
-	refusal := &model.Error{Field: e.Field, Message: forceAdvice.ReplaceAllString(e.Message, "")}
+	refusal := &model.Error{Field: e.Field, Message: errtext.WithoutForceAdvice(e.Message)}
 	switch c.Kind {
 	case topics.noun:
 		return errors.New(topics.refusal(c.at, refusal).text)

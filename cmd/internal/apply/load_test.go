@@ -89,7 +89,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		aSub + "push-format: raw":          "a.yaml:3: push-format requires push-url",
 		aSub + "push-url: http://h/":       "requires shared mode",
 		aPush + "push-url-file: bad}":      "a.yaml:3: push-url-file cannot be combined",
-		aPush + "push-secret-file: none}":  "none does not exist",
+		aPush + "push-secret-file: none}":  "a.yaml:3: push-secret-file: cannot open the file: no such file",
 		aPush + "push-secret-file: bad}":   "a.yaml:3: push-secret-file must be whsec_",
 		"quotas:\n- principal: *":          "write * in quotes",
 		"quotas:\n- principal: a b":        "a.yaml:2: principal",
@@ -106,6 +106,27 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		wantError(t, err, want)
 		if err != nil && (strings.Contains(err.Error(), secret) || strings.Contains(err.Error(), "hunter2")) {
 			t.Errorf("the error quotes a secret: %v", err)
+		}
+	}
+}
+
+func TestTyposShowNoCredential(t *testing.T) {
+	for fields, want := range map[string]string{
+		"push-url:http://h/hunter2":                     "push-url needs a colon and a space",
+		"push-secret-file:whsec_hunter2":                "push-secret-file needs a colon and a space",
+		"push-url=h/hunter2":                            "push-url needs a colon and a space",
+		"push-ulr:h/hunter2":                            `did you mean "push-url"?`,
+		"push-url: http://h/a,hunter2":                  "not a field",
+		"push-url-file: h/hunter2":                      "cannot open the file",
+		"push-url-file: bad/hunter2":                    "cannot open the file",
+		"push-url: http://h, push-secret-file: hunter2": "cannot open the file",
+		"mode: shared push-url:http://h/hunter2":        "mode",
+		"mode: shared push-secret-file:whsec_hunter2":   "mode",
+	} {
+		_, err := load(t, "subscriptions: [{name: t/s, "+fields+"}]")
+		wantError(t, err, "a.yaml:1: ", want)
+		if err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("the error quotes a credential: %v", err)
 		}
 	}
 }

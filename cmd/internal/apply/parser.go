@@ -163,10 +163,22 @@ func (p *parser) hasTag(n *yaml.Node) bool {
 	return false
 }
 
+var leadingName = regexp.MustCompile(`^[\w-]*`)
+
+// unknown quotes only a key that looks like a name. After a typo, YAML can take a credential or a part of it for a key.
 func (p *parser) unknown(e entry, what string, known []string) {
+	name := leadingName.FindString(e.key)
+	near := model.Closest(name, known)
 	hint := "use " + strings.Join(known, ", ")
-	if near := model.Closest(e.key, known); near != "" {
+	if near != "" {
 		hint = fmt.Sprintf("did you mean %q?", near)
 	}
-	p.failf(e.line, "%q is not a %s; %s", e.key, what, hint)
+	switch {
+	case slices.Contains(known, name):
+		p.failf(e.line, "%s needs a colon and a space before its value", name)
+	case name == e.key && (near != "" || !isNull(e.value)):
+		p.failf(e.line, "%q is not a %s; %s", name, what, hint)
+	default:
+		p.failf(e.line, "this line has text that is not a %s; %s", what, hint)
+	}
 }

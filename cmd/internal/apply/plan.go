@@ -18,11 +18,11 @@ import (
 type Plan struct {
 	Changes []*Change // in the order of execution
 	Notes   []string
-	// Unpruned says what stays although it is within the prefixes to prune.
-	Unpruned []string
-	denied   problems
-	files    *Files
-	prune    Scope
+	// Unmatched says what may still differ from the files afterwards, such as resources that are not pruned.
+	Unmatched []string
+	denied    problems
+	files     *Files
+	prune     Scope
 }
 
 // Change creates, updates or deletes one resource.
@@ -31,13 +31,13 @@ type Change struct {
 	Kind        string       `json:"kind"`
 	Name        string       `json:"name"`
 	Differences []Difference `json:"differences,omitempty"`
-	// Losses describes what the change deletes for good. A user must confirm it.
+	// Losses describes what the change deletes for good, or the push that it stops. A user must confirm it.
 	Losses []string `json:"losses,omitempty"`
 
 	id    uint64 // of the existing topic or subscription
 	at    source
 	stage stage
-	// definition is the resource after the change, as a request. It is nil for a deletion.
+	// definition is the resource after the change, as a request. It is nil for a deletion or a takeover.
 	definition call.Request
 	run        func(context.Context, *client.Client) (warnings []string, err error)
 }
@@ -57,7 +57,7 @@ type stage struct {
 type phase int
 
 // Access is added first and removed last, so that a replaced rule leaves no gap. Quotas come late, because
-// they can limit the caller itself.
+// they can limit the caller itself. A push is taken over last, or it could get a rule that is about to be revoked.
 const (
 	grantRules phase = iota
 	defineTopics
@@ -65,6 +65,7 @@ const (
 	deleteTopics
 	changeQuotas
 	revokeRules
+	takeOverPush
 )
 
 func compareStages(a, b stage) int {
@@ -109,6 +110,8 @@ type planner struct {
 	Plan
 	have  *state
 	found problems
+	// ruleChanges has the change for each rule that is granted or revoked.
+	ruleChanges map[auth.Rule]*Change
 }
 
 // NewPlan compares the files with the cluster, and only reads. Its error lists the reasons why the cluster cannot be
@@ -118,11 +121,12 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, prune Scope) 
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{Plan: Plan{files: files, prune: prune}, have: have}
+	p := &planner{Plan: Plan{files: files, prune: prune}, have: have, ruleChanges: map[auth.Rule]*Change{}}
 	p.checkPruning()
 	p.planTopics()
 	p.planPolicy()
 	p.planSubscriptions()
+	p.planPushPrincipals(ctx, cl)
 	slices.SortFunc(p.Changes, func(a, b *Change) int {
 		return cmp.Or(compareStages(a.stage, b.stage), cmp.Compare(a.Name, b.Name))
 	})
@@ -151,6 +155,12 @@ func (p *Plan) Recheck(ctx context.Context, cl *client.Client) error {
 		return errors.New("nothing was changed: the cluster has changed since the plan was printed; repeat the command")
 	}
 	return fresh.Check()
+}
+
+func (p *planner) addRuleChange(r auth.Rule, c *Change) {
+	c.Kind, c.Name = grants.noun, r.String()
+	p.ruleChanges[r] = c
+	p.add(c)
 }
 
 func (p *planner) add(c *Change) {

@@ -62,6 +62,9 @@ func (p *planner) checkLimits() {
 
 func (p *planner) growthOf(c *Change) usage {
 	growth := usage{}
+	if c.stage.phase == takeOverPush {
+		return growth // an earlier change of the subscription has been counted
+	}
 	net := map[string]int{create: 1, remove: -1}[c.Action]
 	switch c.Kind {
 	case topics.noun:

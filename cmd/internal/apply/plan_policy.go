@@ -58,7 +58,7 @@ func (p *planner) grantRules() {
 			p.found.addf(at, "%v", err)
 		}
 		policies[r.Principal] = policy
-		p.add(&Change{Action: create, Kind: grants.noun, Name: r.String(), at: at, stage: stage{phase: grantRules},
+		p.addRuleChange(r, &Change{Action: create, at: at, stage: stage{phase: grantRules},
 			definition: &call.ChangePolicy{Change: change},
 			run: func(ctx context.Context, cl *client.Client) ([]string, error) {
 				return nil, cl.GrantPermission(ctx, ruleToAPI(r))
@@ -67,24 +67,27 @@ func (p *planner) grantRules() {
 }
 
 func (p *planner) revokeRules() {
-	revoked := map[auth.Rule]bool{}
 	for _, r := range p.have.rules {
 		if _, isDeclared := p.files.rules[r]; isDeclared || !p.prune.covers(r.Resource) {
 			continue
 		}
-		revoked[r] = true
-		p.add(&Change{Action: remove, Kind: grants.noun, Name: r.String(), stage: stage{phase: revokeRules},
+		p.addRuleChange(r, &Change{Action: remove, stage: stage{phase: revokeRules},
 			run: func(ctx context.Context, cl *client.Client) ([]string, error) {
 				return nil, cl.RevokePermission(ctx, ruleToAPI(r))
 			}})
 	}
 	staysAdmin := slices.ContainsFunc(p.have.permissions, func(r auth.Rule) bool {
-		return r.Permission == auth.Admin && !revoked[r]
+		return r.Permission == auth.Admin && !p.revokes(r)
 	})
 	if !staysAdmin {
 		p.found.addf(p.files.sections[grants.section],
 			"--prune would revoke the admin permission of %q, which this command needs; declare that rule", p.have.principal)
 	}
+}
+
+func (p *planner) revokes(r auth.Rule) bool {
+	c := p.ruleChanges[r]
+	return c != nil && c.Action == remove
 }
 
 func (p *planner) planQuotas() {

@@ -39,7 +39,13 @@ func (p *planner) checkPruning() {
 		if section == subscriptions.section && p.files.has(topics.section) {
 			text += "; those of a deleted topic are"
 		}
-		p.Unpruned = append(p.Unpruned, text)
+		p.Unmatched = append(p.Unmatched, text)
+	}
+	for _, ref := range sortedKeys(p.have.orphans) {
+		if p.prune.covers(ref) {
+			p.Unmatched = append(p.Unmatched, fmt.Sprintf("subscription %[1]s of a deleted topic remains; "+
+				"to delete it and its messages, run: tapedeck subscription delete %[1]s", ref))
+		}
 	}
 }
 
@@ -53,7 +59,7 @@ func (p *planner) noteKeptRules() {
 				return !isDeclared && wider.covers(r.Resource) && !p.prune.covers(r.Resource)
 			}
 			if slices.ContainsFunc(p.have.rules, isKept) {
-				p.Unpruned = append(p.Unpruned,
+				p.Unmatched = append(p.Unmatched,
 					fmt.Sprintf("undeclared rules on %[1]s remain; to delete them, add --prune '%[1]s'", wider[0]))
 			}
 		}

@@ -28,7 +28,7 @@ rules:
 	} {
 		plan, err := admin.plan(c.text, c.prune)
 		admin.wantNoChanges(plan, err)
-		wantText(t, strings.Join(plan.Unpruned, "\n"), c.unpruned)
+		wantText(t, strings.Join(plan.Unmatched, "\n"), c.unpruned)
 	}
 
 	files, err := Load([]string{directory(t, "a.yaml", "topics: []", "b.yaml", "", "c.yaml", "# nothing\n")}, nil)

@@ -28,7 +28,7 @@ func (p *planner) planSubscriptions() {
 	}
 	for _, ref := range sortedKeys(p.have.subscriptions) {
 		if have := p.have.subscriptions[ref]; p.prunesSubscription(ref) {
-			p.deleteSubscription(ref, graph.stage(have.topic(), true))
+			p.deleteSubscription(&have, graph.stage(have.topic(), true))
 		}
 	}
 }
@@ -167,6 +167,9 @@ func (p *planner) updateSubscription(c *Change, have *subscription, d declared[s
 	}
 	c.Action = update
 	c.Losses = want.losses(have)
+	if want.expiresSooner(have) {
+		c.Losses = append(c.Losses, p.retentionLosses(have)...)
+	}
 	c.definition = want.request()
 	c.run = func(ctx context.Context, cl *client.Client) ([]string, error) {
 		resp, err := cl.UpdateSubscription(ctx, req)
@@ -178,12 +181,39 @@ func (p *planner) updateSubscription(c *Change, have *subscription, d declared[s
 	p.addSubscriptionChange(c, p.lacks(&want, changesDeadLetters, changesPush))
 }
 
-func (p *planner) deleteSubscription(ref string, at stage) {
+func (p *planner) deleteSubscription(have *subscription, at stage) {
+	ref := have.ref
 	c := &Change{Action: remove, Kind: subscriptions.noun, Name: ref, stage: at,
-		Losses: []string{"deletes its cursors and snapshots"},
+		Losses: append([]string{"deletes its cursors and snapshots"}, p.retentionLosses(have)...),
 		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
 			return nil, cl.DeleteSubscription(ctx, ref)
 		}}
 	p.need(c, auth.Manage, ref)
 	p.add(c)
+}
+
+// retentionLosses describes what a topic deletes once a subscription no longer extends its retention.
+func (p *planner) retentionLosses(gone *subscription) []string {
+	t, exists := p.have.topics[gone.topic()]
+	if gone.minRetention == 0 || !exists || p.prunesTopic(t.name) {
+		return nil
+	}
+	if want, isDeclared := p.files.topics[t.name]; isDeclared {
+		t = want.spec
+	}
+	kept, _ := t.retentionLimits()
+	for _, ref := range p.have.extenders[t.name] {
+		other := p.have.subscriptions[ref]
+		want, isDeclared := p.files.subscriptions[ref]
+		// Two subscriptions that both go must not count on each other.
+		goes := p.prunesSubscription(ref) || (isDeclared && want.spec.expiresSooner(&other))
+		if !goes {
+			kept = max(kept, other.minRetention)
+		}
+	}
+	if gone.minRetention <= kept {
+		return nil
+	}
+	return []string{fmt.Sprintf("deletes messages of %s older than %s, because this subscription extends their retention",
+		t.name, formatDuration(kept))}
 }

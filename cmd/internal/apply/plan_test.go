@@ -224,6 +224,10 @@ func TestLossesAreRecognized(t *testing.T) {
 		{"cleanup: compact", "cleanup: compact, retention: 1h", ""},
 		{"cleanup: compact", "cleanup: compact, tombstone-retention: 1h", "sooner"},
 		{"cleanup: compact, min-compaction-lag: 1h", "cleanup: compact", "sooner"},
+		{"cleanup: compact", "cleanup: compact, max-compaction-lag: 1h", "sooner"},
+		{"cleanup: compact, max-compaction-lag: 2h", "cleanup: compact, max-compaction-lag: 1h", "sooner"},
+		{"cleanup: compact, max-compaction-lag: 1h", "cleanup: compact, max-compaction-lag: 2h", ""},
+		{"cleanup: compact, max-compaction-lag: 1h", "cleanup: compact", ""},
 		{"replicas: 5", "", "replicas"},
 		{"", "local-retention: 1h", ""},
 	} {
@@ -233,6 +237,19 @@ func TestLossesAreRecognized(t *testing.T) {
 		got := strings.Join(want.losses(&have), "; ")
 		if !strings.Contains(got, c.loss) || (got == "") != (c.loss == "") {
 			t.Errorf("from {%s} to {%s}: the losses are %q, want %q", c.have, c.want, got, c.loss)
+		}
+	}
+}
+
+func TestAChangedFilterIsALoss(t *testing.T) {
+	const a, b = "has(attributes.a)", "has(attributes.b)"
+	for filters, isLoss := range map[[2]string]bool{
+		{"", a}: true, {a, b}: true, {"true", "false"}: true, {a, a}: false, {a, "true"}: false, {"", "true"}: false,
+	} {
+		var have, want subscription
+		have.Filter, want.Filter = filters[0], filters[1]
+		if got := want.losses(&have); (len(got) > 0) != isLoss {
+			t.Errorf("from %q to %q: the losses are %q", have.Filter, want.Filter, got)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -76,11 +75,9 @@ func readCredential(dir, path string) (string, error) {
 		path = filepath.Join(dir, path)
 	}
 	file, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s does not exist", path)
-	}
 	if err != nil {
-		return "", err
+		// The error must not quote the path, which may be a credential that was typed in place of a file's name.
+		return "", fmt.Errorf("cannot open the file: %w; a relative name starts at %s", errors.Unwrap(err), dir)
 	}
 	defer func() { _ = file.Close() }()
 	content, err := input.ReadAll(file)
@@ -117,9 +114,13 @@ func (s *subscription) pushUpdate(have *subscription) *tapedeckv1.PushConfig {
 	case s.Push.URL == "":
 		return &tapedeckv1.PushConfig{Url: new("")}
 	}
-	// Setting the URL makes the caller the push principal, so it is left out if possible. A restored subscription
-	// posts nothing until its URL is set again, even to the same value.
-	return s.pushConfig(s.Push.URL != have.Push.URL || have.Push.Restored)
+	return s.pushConfig(s.setsPushURL(have))
+}
+
+// setsPushURL reports whether an update of have names the URL. That makes the caller the push principal, so it is
+// left out if possible. A restored subscription posts nothing until its URL is set again, even to the same value.
+func (s *subscription) setsPushURL(have *subscription) bool {
+	return s.Push.URL != have.Push.URL || have.Push.Restored
 }
 
 // secretDifference compares a file's secret with that of an existing subscription, of which only the digest is known.

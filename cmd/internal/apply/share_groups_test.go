@@ -43,8 +43,13 @@ func TestAShareGroupKeepsItsOwnSubscription(t *testing.T) {
 	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 
 	admin.apply(topic + "subscriptions: [{name: jobs/workers, mode: shared, from: latest}]")
-	if dump := admin.dump(); !strings.Contains(dump, "jobs/workers") {
+	dump, notes, err := Dump(t.Context(), admin.Client, false)
+	must(t, err)
+	if !strings.Contains(string(dump), "jobs/workers") {
 		t.Errorf("a subscription that drops nothing is missing from\n%s", dump)
+	}
+	if len(notes) != 1 || !strings.Contains(notes[0], "consumers need consume on jobs/workers") {
+		t.Errorf("the notes are %q", notes)
 	}
 	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 	if changes := admin.apply("topics: []", "*"); !strings.Contains(changes, "delete subscription jobs/workers") {

@@ -44,11 +44,19 @@ type problem struct {
 	text string
 }
 
+var (
+	quotedURL    = regexp.MustCompile(`https?://[^\s"]+`)
+	quotedSecret = regexp.MustCompile(`whsec_[\w+/=]+`)
+)
+
+// String hides credentials, which a missing comma or a wrong indentation can make part of any quoted value.
 func (p problem) String() string {
+	text := quotedURL.ReplaceAllStringFunc(p.text, redactURL)
+	text = quotedSecret.ReplaceAllString(text, "whsec_...")
 	if p.at.file == "" {
-		return p.text
+		return text
 	}
-	return p.at.String() + ": " + p.text
+	return p.at.String() + ": " + text
 }
 
 // problems collects mistakes, so that one run reports all of them.

@@ -23,6 +23,8 @@ type state struct {
 	// orphans are the subscriptions whose topic a Pub/Sub client has deleted. They and the remains of
 	// their topics are not among the others, because no request could create them.
 	orphans map[string]bool
+	// extenders lists, by topic, the subscriptions that have a retention of their own.
+	extenders map[string][]string
 	// withPubsubSettings counts the resources with settings that only the Pub/Sub API can change.
 	withPubsubSettings int
 }
@@ -60,6 +62,7 @@ func readState(ctx context.Context, cl *client.Client) (*state, error) {
 		subscriptions: map[string]subscription{},
 		quotas:        map[string]auth.Quota{},
 		orphans:       map[string]bool{},
+		extenders:     map[string][]string{},
 	}
 	// Kafka ACLs do not apply to the native API.
 	s.permissions = slices.DeleteFunc(s.permissions, func(r auth.Rule) bool { return r.Permission.IsKafka() })
@@ -100,6 +103,9 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 		}
 		s.subscriptions[sub.ref] = sub
 		s.ids[sub.ref] = in.GetSubscriptionId()
+		if sub.minRetention > 0 {
+			s.extenders[sub.topic()] = append(s.extenders[sub.topic()], sub.ref)
+		}
 		if len(in.GetLabels()) > 0 || in.GetAlias() != "" || in.GetMinRetentionTime() != nil || in.GetExactlyOnceDelivery() {
 			s.withPubsubSettings++
 		}

@@ -30,10 +30,13 @@ type subscription struct {
 
 	// A Kafka share group creates its subscriptions by itself, and only those can drop messages.
 	isCreatedByShareGroup, discardsMessages bool
+	// minRetention extends the topic's retention. Only the Pub/Sub API sets it.
+	minRetention time.Duration
 
 	// These are known only of an existing push subscription.
 	id              model.SubscriptionID
 	secretDigest    []byte
+	pushPrincipal   string
 	isFromOlderNode bool
 }
 
@@ -172,6 +175,7 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	s.StuckAfter = in.GetStuckAfter().AsDuration()
 	s.isCreatedByShareGroup = in.GetCreatedByShareGroup()
 	s.discardsMessages = in.GetDiscardsMessages()
+	s.minRetention = in.GetMinRetentionTime().AsDuration()
 	if in.GetExactlyOnceDelivery() {
 		s.ExactlyOnce = model.On
 	}
@@ -183,6 +187,7 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 		s.signed = push.GetSigned()
 		s.id = model.SubscriptionID(in.GetSubscriptionId())
 		s.secretDigest = push.GetSigningSecretDigest()
+		s.pushPrincipal = push.GetPrincipal()
 		s.isFromOlderNode = push.Restored == nil
 	}
 	return s
@@ -297,9 +302,17 @@ func (s *subscription) updateRequest(have *subscription) *tapedeckv1.UpdateSubsc
 }
 
 // losses describes what an update of have can delete.
-func (s *subscription) losses(have *subscription) []string {
-	if cmp.Or(s.ExpireWhenUnusedIn, model.NeverExpires) < cmp.Or(have.ExpireWhenUnusedIn, model.NeverExpires) {
-		return []string{"deletes the subscription once it is unused for " + formatDuration(s.ExpireWhenUnusedIn)}
+func (s *subscription) losses(have *subscription) (list []string) {
+	passesAll := s.Filter == "" || strings.TrimSpace(s.Filter) == "true"
+	if s.Filter != have.Filter && !passesAll {
+		list = append(list, "acknowledges the waiting messages that do not match; the old filter does not bring them back")
 	}
-	return nil
+	if s.expiresSooner(have) {
+		list = append(list, "deletes the subscription once it is unused for "+formatDuration(s.ExpireWhenUnusedIn))
+	}
+	return list
+}
+
+func (s *subscription) expiresSooner(have *subscription) bool {
+	return cmp.Or(s.ExpireWhenUnusedIn, model.NeverExpires) < cmp.Or(have.ExpireWhenUnusedIn, model.NeverExpires)
 }

@@ -166,6 +166,7 @@ func (t *topic) losses(have *topic) (list []string) {
 		list = append(list, "deletes messages beyond a size of "+formatSize(wantBytes)+" per partition")
 	}
 	compactsSooner := t.cleanup.MinLag < have.cleanup.MinLag ||
+		cmp.Or(t.cleanup.MaxLag, math.MaxInt64) < cmp.Or(have.cleanup.MaxLag, math.MaxInt64) ||
 		t.cleanup.TombstoneRetention < have.cleanup.TombstoneRetention
 	switch {
 	case t.cleanup.Compacts() && !have.cleanup.Compacts():

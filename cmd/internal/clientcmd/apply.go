@@ -21,7 +21,7 @@ type applyCmd struct {
 	File   []string `short:"f" required:"" help:"${apply_file_help}" placeholder:"PATH" sep:"none" env:"-"`
 	DryRun bool     `help:"Only print the differences. The exit code is 3 if there are any." env:"-"`
 	Prune  []string `help:"${prune_help}" placeholder:"PREFIX*" sep:"none" env:"-"`
-	Yes    bool     `help:"Delete messages and cursors, and shorten retention, without asking." env:"-"`
+	Yes    bool     `help:"Make the changes that are marked with !, such as deletions, without asking." env:"-"`
 }
 
 // exitDifferences is the exit code of a dry run that finds differences.
@@ -57,12 +57,12 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 			return err
 		}
 	}
-	for _, note := range plan.Unpruned {
+	for _, note := range plan.Unmatched {
 		p.std.Notef("note: %s", note)
 	}
 	switch {
 	case len(plan.Changes) > 0:
-	case len(plan.Unpruned) > 0:
+	case len(plan.Unmatched) > 0:
 		p.std.Notef("no changes to make")
 		return nil
 	default:
@@ -103,7 +103,7 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 }
 
 func (c *applyCmd) confirm(ctx context.Context, std *cli.Stdio, lossy int) error {
-	question := fmt.Sprintf("%s, marked with !, can delete data for good", cli.Count(lossy, "change"))
+	question := fmt.Sprintf("%s, marked with !, can delete data for good or block a push", cli.Count(lossy, "change"))
 	if slices.Contains(c.File, apply.Stdin) {
 		return errors.New(question + "; pass --yes")
 	}

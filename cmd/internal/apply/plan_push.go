@@ -1,0 +1,157 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/auth"
+)
+
+// planPushPrincipals finds the pushes whose principal will lack the consume permission. It marks the revocations
+// that cause this, and sets each declared URL again, which makes the caller its principal.
+func (p *planner) planPushPrincipals(ctx context.Context, cl *client.Client) {
+	if !p.have.isAuthenticated {
+		return
+	}
+	before, after := p.nativeRulesByPrincipal()
+	var unknown []string // the pushes whose principal's rules the caller cannot list
+	for _, ref := range p.pushesAfterwards() {
+		principal, isCaller := p.pushPrincipal(ref)
+		if principal == "" || after[principal].Allow(auth.Consume, ref) {
+			continue
+		}
+		_, isDeclared := p.files.subscriptions[ref]
+		isRevoked := before[principal].Allow(auth.Consume, ref)
+		if isRevoked && !isCaller {
+			p.markRevocations(before[principal], ref, isDeclared)
+		}
+		switch {
+		case !isDeclared:
+		case isCaller && !isRevoked: // no rule is stored for an admin token file
+		case p.have.may(auth.Admin, ""):
+			p.takeOverPush(ref, principal)
+		default:
+			unknown = append(unknown, ref)
+		}
+	}
+	p.takeOverDeniedPushes(ctx, cl, unknown)
+}
+
+// nativeRulesByPrincipal returns the rules that the caller knows of, before and after the changes.
+func (p *planner) nativeRulesByPrincipal() (before, after map[string]auth.Rules) {
+	before, after = map[string]auth.Rules{}, map[string]auth.Rules{}
+	known := p.have.rules
+	if !p.have.may(auth.Admin, "") {
+		known = p.have.permissions
+	}
+	for _, r := range known {
+		if r.Permission.IsKafka() {
+			continue
+		}
+		before[r.Principal] = append(before[r.Principal], r)
+		if !p.revokes(r) {
+			after[r.Principal] = append(after[r.Principal], r)
+		}
+	}
+	for r, c := range p.ruleChanges {
+		if c.Action == create && !r.Permission.IsKafka() {
+			after[r.Principal] = append(after[r.Principal], r)
+		}
+	}
+	return before, after
+}
+
+// pushesAfterwards lists the subscriptions that will have a push URL.
+func (p *planner) pushesAfterwards() (refs []string) {
+	for ref, want := range p.files.subscriptions {
+		if want.spec.Push.URL != "" {
+			refs = append(refs, ref)
+		}
+	}
+	for ref, have := range p.have.subscriptions {
+		_, isDeclared := p.files.subscriptions[ref]
+		if !isDeclared && have.Push.URL != "" && !p.prunesSubscription(ref) {
+			refs = append(refs, ref)
+		}
+	}
+	slices.Sort(refs)
+	return refs
+}
+
+// pushPrincipal returns the principal of a push once the subscriptions have changed. That is the caller or its group
+// if the plan sets the URL. It follows core/internal/authz.
+func (p *planner) pushPrincipal(ref string) (principal string, isCaller bool) {
+	have := p.have.subscriptions[ref]
+	want, isDeclared := p.files.subscriptions[ref]
+	if !isDeclared || !want.spec.setsPushURL(&have) {
+		return have.pushPrincipal, false
+	}
+	for _, r := range p.have.permissions {
+		if (auth.Rules{r}).Allow(auth.Consume, ref) {
+			return r.Principal, true
+		}
+	}
+	return "", true
+}
+
+func (p *planner) markRevocations(rules auth.Rules, ref string, isDeclared bool) {
+	loss := "blocks the push of " + ref
+	if isDeclared {
+		loss += " until apply has made you its principal"
+	}
+	for _, r := range rules {
+		if (auth.Rules{r}).Allow(auth.Consume, ref) {
+			c := p.ruleChanges[r]
+			c.Losses = append(c.Losses, loss)
+		}
+	}
+}
+
+// takeOverDeniedPushes learns from the status of each push whether its principal lacks the permission.
+func (p *planner) takeOverDeniedPushes(ctx context.Context, cl *client.Client, refs []string) {
+	statuses := make([]*tapedeckv1.PushStatus, len(refs))
+	var group errgroup.Group
+	group.SetLimit(concurrentRequests)
+	for i, ref := range refs {
+		group.Go(func() error {
+			resp, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
+			statuses[i] = resp.GetPushStatus()
+			if err != nil { // an unavailable subscription must not prevent the other changes
+				statuses[i] = &tapedeckv1.PushStatus{Reason: err.Error()}
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // no function fails
+	for i, ref := range refs {
+		principal := p.have.subscriptions[ref].pushPrincipal
+		// The API has no code for the cause.
+		isDenied := strings.Contains(statuses[i].GetReason(), fmt.Sprintf("principal %q lacks the consume", principal))
+		switch state := statuses[i].GetState(); {
+		case state == tapedeckv1.PushState_PUSH_STATE_BLOCKED && isDenied:
+			p.takeOverPush(ref, principal)
+		case state == tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED:
+			p.Unmatched = append(p.Unmatched, fmt.Sprintf("cannot tell whether %s may still run the push of %s: %s",
+				principal, ref, cmp.Or(statuses[i].GetReason(), "its state is unknown")))
+		}
+	}
+}
+
+func (p *planner) takeOverPush(ref, principal string) {
+	want := p.files.subscriptions[ref]
+	req := &tapedeckv1.UpdateSubscriptionRequest{Subscription: ref, Push: want.spec.pushConfig(true)}
+	c := &Change{Action: update, Kind: subscriptions.noun, Name: ref, at: want.at, stage: stage{phase: takeOverPush},
+		Differences: []Difference{{"push principal", principal + " (lacks consume)", p.have.principal}},
+		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
+			resp, err := cl.UpdateSubscription(ctx, req)
+			return resp.GetWarnings(), err
+		}}
+	p.addSubscriptionChange(c, p.lacks(&want.spec, false, true))
+}

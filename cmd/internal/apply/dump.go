@@ -26,17 +26,14 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	if notes, err = s.checkView(); err != nil {
 		return nil, nil, err
 	}
+	for _, list := range s.describeForeign(func(string) bool { return true }) {
+		notes = append(notes, list+" are left out, because apply could not create them again")
+	}
 	for _, ref := range sortedKeys(s.subscriptions) {
 		sub := s.subscriptions[ref]
-		if sub.discardsMessages {
-			notes = append(notes, fmt.Sprintf("subscription %s is left out, because it drops messages, "+
-				"and only a Kafka share group can create such a one", ref))
+		if sub.creator != "" {
 			delete(s.subscriptions, ref)
 			continue
-		}
-		if sub.isCreatedByShareGroup {
-			notes = append(notes, fmt.Sprintf("a share group has created subscription %[1]s; where apply creates it, "+
-				"Kafka ACLs do not suffice, and its consumers need consume on %[1]s or %[2]s", ref, sub.topic()))
 		}
 		notes = append(notes, s.referToFiles(&sub)...)
 		s.subscriptions[ref] = sub
@@ -50,9 +47,9 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	} else {
 		notes = append(notes, "rules and quotas are left out, because they need the admin permission")
 	}
-	if s.withPubsubSettings > 0 {
-		notes = append(notes, fmt.Sprintf("settings that only the Pub/Sub API can change are left out (resources: %d)",
-			s.withPubsubSettings))
+	if s.labeledTopics > 0 {
+		notes = append(notes, fmt.Sprintf("labels are left out, because only the Pub/Sub API can change them (topics: %d)",
+			s.labeledTopics))
 	}
 	for _, ref := range sortedKeys(s.orphans) {
 		notes = append(notes, fmt.Sprintf("subscription %s is left out, because its topic was deleted", ref))

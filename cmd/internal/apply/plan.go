@@ -31,7 +31,7 @@ type Change struct {
 	Kind        string       `json:"kind"`
 	Name        string       `json:"name"`
 	Differences []Difference `json:"differences,omitempty"`
-	// Losses describes what the change deletes for good, or the push that it stops. A user must confirm it.
+	// Losses describes what the change deletes or reorders, or the push that it stops. A user must confirm it.
 	Losses []string `json:"losses,omitempty"`
 
 	id    uint64 // of the existing topic or subscription

@@ -41,6 +41,13 @@ func (p *planner) checkPruning() {
 		}
 		p.Unmatched = append(p.Unmatched, text)
 	}
+	isSpared := func(ref string) bool {
+		_, isDeclared := p.files.subscriptions[ref]
+		return !isDeclared && p.prune.covers(ref) && !p.prunesSubscription(ref)
+	}
+	for _, list := range p.have.describeForeign(isSpared) {
+		p.Unmatched = append(p.Unmatched, list+" are not pruned; tapedeck subscription delete removes one")
+	}
 	for _, ref := range sortedKeys(p.have.orphans) {
 		if p.prune.covers(ref) {
 			p.Unmatched = append(p.Unmatched, fmt.Sprintf("subscription %[1]s of a deleted topic remains; "+

@@ -44,14 +44,12 @@ func TestTheEndOfAnExtendedRetentionIsALoss(t *testing.T) {
 			strings.Join(fields, "}, {mode: shared, from: latest, name: pp.top/pp.") + "}]"
 	}
 	for text, want := range map[string]string{
-		declare("week"):     "",
-		declare("day"):      "week 1d, week2 1d",
-		"subscriptions: []": "day 1h, week 1h, week2 1h",
+		declare("week, expire: 2d"):                                         "",
+		declare("week, expire: 2d", "week2, expire: 2d"):                    "week 1d, week2 1d",
+		declare("day, expire: 2d", "week, expire: 2d", "week2, expire: 2d"): "day 1h, week 1h, week2 1h",
 
-		declare("day", "week, expire: 2d"):                                        "week 1d, week2 1d",
-		"subscriptions: []\ntopics: [{name: pp.top, replicas: 1, retention: 2d}]": "week 2d, week2 2d",
-		"subscriptions: []\ntopics: [{name: pp.top, replicas: 1}]":                "",
-		"topics: []": "", // the topic's own deletion says it
+		"subscriptions: []": "", // they are not pruned
+		"topics: []":        "", // the topic's own deletion says it
 	} {
 		plan, err := admin.plan(text, "pp.*")
 		must(t, err)
@@ -78,5 +76,26 @@ func TestPruningNamesTheSubscriptionsOfDeletedTopics(t *testing.T) {
 		if strings.Contains(strings.Join(plan.Unmatched, ""), "pp.top/pp.sub of a deleted topic remains") != isNamed {
 			t.Errorf("--prune %s has the notes %q", prefix, plan.Unmatched)
 		}
+	}
+}
+
+func TestPubsubSubscriptionsAndSnapshotsStayWithTheirClients(t *testing.T) {
+	t.Parallel()
+	admin, rest := startPubsub(t)
+	rest(http.MethodPut, "topics/top", "{}")
+	before := admin.dump()
+	rest(http.MethodPut, "subscriptions/sub", `{"topic":"projects/pp/topics/top"}`)
+	rest(http.MethodPut, "snapshots/snap", `{"subscription":"projects/pp/subscriptions/sub"}`)
+	const named = "subscriptions that Pub/Sub clients have created (pp.top/_snapshot.pp.snap, pp.top/pp.sub) are "
+
+	dump, notes, err := Dump(t.Context(), admin.Client, false)
+	must(t, err)
+	wantText(t, string(dump), before)
+	wantText(t, notes[0], named+"left out, because apply could not create them again")
+	plan, err := admin.plan(before, "*")
+	admin.wantNoChanges(plan, err)
+	wantText(t, strings.Join(plan.Unmatched, "\n"), named+"not pruned; tapedeck subscription delete removes one")
+	if changes := admin.apply("topics: []", "*"); strings.Count(changes, "delete subscription") != 2 {
+		t.Errorf("deleting the topic does not name its subscriptions:\n%s", changes)
 	}
 }

@@ -41,8 +41,8 @@ func (p *planner) prunesSubscription(ref string) bool {
 		return false
 	case p.prunesTopic(have.topic()):
 		return true
-	case have.isCreatedByShareGroup:
-		return false // the group would create it again at the end of the topic, and skip its backlog
+	case have.creator != "":
+		return false // its client would create it again at the end of the topic, and skip its backlog
 	}
 	return p.files.has(subscriptions.section) && p.prune.covers(ref)
 }
@@ -184,7 +184,7 @@ func (p *planner) updateSubscription(c *Change, have *subscription, d declared[s
 func (p *planner) deleteSubscription(have *subscription, at stage) {
 	ref := have.ref
 	c := &Change{Action: remove, Kind: subscriptions.noun, Name: ref, stage: at,
-		Losses: append([]string{"deletes its cursors and snapshots"}, p.retentionLosses(have)...),
+		Losses: []string{"deletes its cursors and snapshots"},
 		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
 			return nil, cl.DeleteSubscription(ctx, ref)
 		}}
@@ -195,7 +195,7 @@ func (p *planner) deleteSubscription(have *subscription, at stage) {
 // retentionLosses describes what a topic deletes once a subscription no longer extends its retention.
 func (p *planner) retentionLosses(gone *subscription) []string {
 	t, exists := p.have.topics[gone.topic()]
-	if gone.minRetention == 0 || !exists || p.prunesTopic(t.name) {
+	if gone.minRetention == 0 || !exists {
 		return nil
 	}
 	if want, isDeclared := p.files.topics[t.name]; isDeclared {
@@ -206,7 +206,7 @@ func (p *planner) retentionLosses(gone *subscription) []string {
 		other := p.have.subscriptions[ref]
 		want, isDeclared := p.files.subscriptions[ref]
 		// Two subscriptions that both go must not count on each other.
-		goes := p.prunesSubscription(ref) || (isDeclared && want.spec.expiresSooner(&other))
+		goes := isDeclared && want.spec.expiresSooner(&other)
 		if !goes {
 			kept = max(kept, other.minRetention)
 		}

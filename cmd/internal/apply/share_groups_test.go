@@ -43,15 +43,11 @@ func TestAShareGroupKeepsItsOwnSubscription(t *testing.T) {
 	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 
 	admin.apply(topic + "subscriptions: [{name: jobs/workers, mode: shared, from: latest}]")
-	dump, notes, err := Dump(t.Context(), admin.Client, false)
-	must(t, err)
-	if !strings.Contains(string(dump), "jobs/workers") {
-		t.Errorf("a subscription that drops nothing is missing from\n%s", dump)
+	plan, err := admin.plan(topic+"subscriptions: []", "*")
+	admin.wantNoChanges(plan, err)
+	if !strings.Contains(strings.Join(plan.Unmatched, ""), "share groups have created (jobs/workers) are not pruned") {
+		t.Errorf("the notes are %q", plan.Unmatched)
 	}
-	if len(notes) != 1 || !strings.Contains(notes[0], "consumers need consume on jobs/workers") {
-		t.Errorf("the notes are %q", notes)
-	}
-	admin.wantNoChanges(admin.plan(topic+"subscriptions: []", "*"))
 	if changes := admin.apply("topics: []", "*"); !strings.Contains(changes, "delete subscription jobs/workers") {
 		t.Errorf("deleting the topic does not name its subscription:\n%s", changes)
 	}

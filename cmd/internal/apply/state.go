@@ -25,8 +25,8 @@ type state struct {
 	orphans map[string]bool
 	// extenders lists, by topic, the subscriptions that have a retention of their own.
 	extenders map[string][]string
-	// withPubsubSettings counts the resources with settings that only the Pub/Sub API can change.
-	withPubsubSettings int
+	// labeledTopics counts those with labels, which only the Pub/Sub API can change.
+	labeledTopics int
 }
 
 type caller struct {
@@ -91,7 +91,7 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 		s.topics[t.GetName()] = topicFromAPI(t)
 		s.ids[t.GetName()] = t.GetTopicId()
 		if len(t.GetLabels()) > 0 {
-			s.withPubsubSettings++
+			s.labeledTopics++
 		}
 	}
 	for _, in := range allSubscriptions {
@@ -105,9 +105,6 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 		s.ids[sub.ref] = in.GetSubscriptionId()
 		if sub.minRetention > 0 {
 			s.extenders[sub.topic()] = append(s.extenders[sub.topic()], sub.ref)
-		}
-		if len(in.GetLabels()) > 0 || in.GetAlias() != "" || in.GetMinRetentionTime() != nil || in.GetExactlyOnceDelivery() {
-			s.withPubsubSettings++
 		}
 	}
 	return nil
@@ -127,4 +124,24 @@ func (s *state) readPolicy(ctx context.Context, cl *client.Client) error {
 		s.quotas[q.GetPrincipal()] = quotaFromAPI(q)
 	}
 	return nil
+}
+
+// describeForeign names, for each creator, the selected subscriptions that another protocol has created.
+func (s *state) describeForeign(isSelected func(ref string) bool) (lists []string) {
+	byCreator := map[string][]string{}
+	for _, ref := range sortedKeys(s.subscriptions) {
+		if creator := s.subscriptions[ref].creator; creator != "" && isSelected(ref) {
+			byCreator[creator] = append(byCreator[creator], ref)
+		}
+	}
+	const mostNames = 5
+	for _, creator := range sortedKeys(byCreator) {
+		refs := byCreator[creator]
+		names := strings.Join(refs[:min(len(refs), mostNames)], ", ")
+		if len(refs) > mostNames {
+			names += fmt.Sprintf(" and %d more", len(refs)-mostNames)
+		}
+		lists = append(lists, fmt.Sprintf("subscriptions that %s have created (%s)", creator, names))
+	}
+	return lists
 }

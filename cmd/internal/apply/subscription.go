@@ -28,8 +28,9 @@ type subscription struct {
 	signed              bool
 	urlFile, secretFile string
 
-	// A Kafka share group creates its subscriptions by itself, and only those can drop messages.
-	isCreatedByShareGroup, discardsMessages bool
+	// creator is set if only another protocol can create the subscription as it is. A native one of the same name
+	// would lack its Pub/Sub name, or be closed to a share consumer's Kafka ACLs.
+	creator string
 	// minRetention extends the topic's retention. Only the Pub/Sub API sets it.
 	minRetention time.Duration
 
@@ -173,8 +174,11 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	s.ExpireWhenUnusedIn = in.GetExpireWhenUnusedIn().AsDuration()
 	s.breaker = in.GetCircuitBreaker()
 	s.StuckAfter = in.GetStuckAfter().AsDuration()
-	s.isCreatedByShareGroup = in.GetCreatedByShareGroup()
-	s.discardsMessages = in.GetDiscardsMessages()
+	if in.GetCreatedByShareGroup() {
+		s.creator = "Kafka share groups"
+	} else if in.GetAlias() != "" {
+		s.creator = "Pub/Sub clients"
+	}
 	s.minRetention = in.GetMinRetentionTime().AsDuration()
 	if in.GetExactlyOnceDelivery() {
 		s.ExactlyOnce = model.On

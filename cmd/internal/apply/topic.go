@@ -177,6 +177,9 @@ func (t *topic) losses(have *topic) (list []string) {
 	if t.Replicas < have.Replicas {
 		list = append(list, "deletes replicas")
 	}
+	if t.partitions > have.partitions {
+		list = append(list, "moves keys to other partitions, which can reorder them, and cannot be undone")
+	}
 	return list
 }
 

@@ -58,6 +58,9 @@ func TestKafkaACLsAreRules(t *testing.T) {
 	}
 
 	resp := expectKafka(t, admin, kafkatest.DeleteACLs("ann"), kafka.PolicyViolation).(*kmsg.DeleteACLsResponse)
+	if code := kafka.Code(resp.Results[0].ErrorCode); code != kafka.PolicyViolation {
+		t.Errorf("the filter has code %d, although native rules remain", code)
+	}
 	for _, acl := range resp.Results[0].MatchingACLs {
 		isStored := acl.Operation == kmsg.ACLOperationWrite || acl.Operation == kmsg.ACLOperationCreate
 		if isStored != (acl.ErrorCode == 0) || (!isStored && !strings.Contains(*acl.ErrorMessage, "ann consume t")) {

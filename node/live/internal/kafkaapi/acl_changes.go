@@ -107,7 +107,12 @@ func (r *request) deleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsR
 				ResourcePatternType: m.patternType(), Principal: m.principal, Host: wildcard,
 				Operation: m.operation, PermissionType: kmsg.ACLPermissionTypeAllow}
 			out.ErrorCode, out.ErrorMessage = r.fail(failures[m.rule])
-			resp.Results[i].MatchingACLs = append(resp.Results[i].MatchingACLs, out)
+			result := &resp.Results[i]
+			result.MatchingACLs = append(result.MatchingACLs, out)
+			// confluent-kafka drops the errors of matches, and would report the ACL as deleted.
+			if result.ErrorCode == 0 {
+				result.ErrorCode, result.ErrorMessage = out.ErrorCode, out.ErrorMessage
+			}
 		}
 	}
 	r.server.node.Guard.AwaitPolicy(r.ctx)

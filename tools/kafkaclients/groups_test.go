@@ -176,8 +176,4 @@ func TestIntegrationFranzGoUnsupportedFeatures(t *testing.T) {
 	if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		t.Errorf("a transactional producer got %v", err)
 	}
-	err = c.franz(kgo.ShareGroup("s"), kgo.ConsumeTopics("t")).PollFetches(ctx).Err()
-	if !errors.Is(err, kerr.UnsupportedVersion) {
-		t.Errorf("a member of a share group got %v", err)
-	}
 }

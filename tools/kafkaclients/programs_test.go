@@ -130,9 +130,6 @@ func TestIntegrationJavaUnsupportedFeatures(t *testing.T) {
 	for want, args := range map[string][]string{
 		"unclean.leader.election.enable=true is not supported": c.javaArgs("TopicCommand",
 			"--create --topic c --config unclean.leader.election.enable=true"),
-		// This client logs a fatal error at once, but a poll in progress lasts until its timeout.
-		"does not support the share group protocol": c.javaArgs("consumer.ConsoleShareConsumer",
-			"--topic t --timeout-ms 5000"),
 		"TransactionalIdAuthorizationException": c.javaArgs("ProducerPerformance",
 			"--topic t --transactional-id t --num-records 1 --record-size 1 --throughput -1"),
 	} {

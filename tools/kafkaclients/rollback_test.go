@@ -88,13 +88,13 @@ func TestIntegrationClientsLearnNothingNewBeforeFinalization(t *testing.T) {
 				t.Errorf("got:\n%s\nThe release had:\n%s", got, released)
 			}
 
-			// Only a connection with the versions of cluster version 3 has to be renewed.
+			// The client must connect again to learn of the requests of cluster version 6.
 			old := c.dial()
 			must(old.Call(&kmsg.ApiVersionsRequest{}))
 			c.eventually(c.context(), func() error { return c.CLI().RunAll(c.context(), "cluster upgrade") })
 			must(old.Call(kafkatest.Metadata("t")))
-			if _, err := old.Call(kafkatest.Metadata("t")); (err != nil) != (version == 3) {
-				t.Errorf("a second Metadata request after the upgrade: %v", err)
+			if _, err := old.Call(kafkatest.Metadata("t")); err == nil {
+				t.Error("the connection has outlived its first Metadata request after the upgrade")
 			}
 			if got := c.remembered(); got == released {
 				t.Errorf("nothing has changed after the upgrade:\n%s", got)

@@ -8,7 +8,6 @@ from confluent_kafka import (
     KafkaError,
     KafkaException,
     Producer,
-    ShareConsumer,
     TopicPartition,
 )
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
@@ -65,12 +64,4 @@ try:
 except KafkaException as e:
     assert e.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, e
 
-try:
-    sharing = ShareConsumer(CONFIG | {"group.id": "s"})
-    sharing.subscribe([TOPIC])
-    for _ in range(30):
-        sharing.poll(1)
-    raise AssertionError("a share consumer got no error")
-except KafkaException as e:
-    assert e.args[0].code() == KafkaError.UNSUPPORTED_VERSION, e
 admin.delete_topics([TOPIC])[TOPIC].result()

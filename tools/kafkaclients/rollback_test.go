@@ -3,11 +3,15 @@
 package kafkaclients
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
@@ -100,5 +104,19 @@ func TestIntegrationClientsLearnNothingNewBeforeFinalization(t *testing.T) {
 				t.Errorf("nothing has changed after the upgrade:\n%s", got)
 			}
 		})
+	}
+}
+
+func TestIntegrationShareGroupsFailQuicklyBeforeFinalization(t *testing.T) {
+	c := launchRelease(t, "../../bin/tapedeck-v5", false)
+	c.createTopic("t", 1)
+	c.Stop()
+	c.Bin = "../../bin/tapedeck"
+	check(t, c.Start(c.context()))
+	ctx, cancel := context.WithTimeout(t.Context(), quickly)
+	defer cancel()
+	err := c.franz(kgo.ShareGroup("s"), kgo.ConsumeTopics("t")).PollFetches(ctx).Err()
+	if !errors.Is(err, kerr.UnsupportedVersion) {
+		t.Errorf("a member of a share group got %v", err)
 	}
 }

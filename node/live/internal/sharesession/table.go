@@ -18,7 +18,7 @@ var (
 
 	// ErrNoRoom refuses a session, or further partitions of one.
 	ErrNoRoom = kafka.Errorf(kafka.ShareSessionLimitReached,
-		"the share session is too large, this node has no memory for it, or this client has its share")
+		"the share session has too many topics or partitions, or the node has no more memory for this client")
 )
 
 // Key identifies a session. Principal is empty if authentication is off.

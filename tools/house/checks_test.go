@@ -12,28 +12,25 @@ import (
 
 var (
 	quotedName     = regexp.MustCompile(`"([^"]+)"`)
+	anyCheck       = regexp.MustCompile(`"[^"]+"|\bTest[A-Z]|\bscenarios/|\.spec\.ts\b`)
 	guaranteeTitle = regexp.MustCompile(`(?m)^\d+\. \*\*(.+?)\.\*\*`)
 )
 
-// simulatorChecks verifies the "Simulator check" column of docs/reference/invariants.md: each row quotes
-// checks that the simulator or the checker can report, or explains why there is none. It also
+// simulatorChecks verifies the "Checked by" column of docs/reference/invariants.md: each row quotes
+// checks that the simulator or the checker can report, or names a test or scenario. It also
 // requires a row for each guarantee of DESIGN.md.
 func simulatorChecks(t *Tree, page, design string) (breaches []Breach) {
 	breach := func(what string) { breaches = append(breaches, Breach{"docs/reference/invariants.md", what}) }
 	known := checkNames(t)
-	for _, table := range []struct {
-		title   string
-		columns int
-	}{{"Guarantee", 3}, {"Invariant", 4}} {
-		for _, row := range tableRows(page, table.title) {
-			if len(row) != table.columns || !quotedName.MatchString(row[2]) && !strings.HasPrefix(row[2], "None: ") {
-				breach(`the third column needs a quoted simulator check, or "None: " and the reason: ` + row[0])
-				continue
-			}
-			for _, m := range quotedName.FindAllStringSubmatch(row[2], -1) {
-				if !known[m[1]] {
-					breach("the simulator has no check " + m[0])
-				}
+	for _, row := range append(tableRows(page, "Guarantee"), tableRows(page, "Invariant")...) {
+		checks := row[len(row)-1]
+		if len(row) != 3 || !anyCheck.MatchString(checks) {
+			breach("the third column needs a quoted simulator check, a test or a scenario: " + row[0])
+			continue
+		}
+		for _, m := range quotedName.FindAllStringSubmatch(checks, -1) {
+			if !known[m[1]] {
+				breach("the simulator has no check " + m[0])
 			}
 		}
 	}
@@ -74,8 +71,8 @@ func TestInvariantsNameSimulatorChecks(t *testing.T) {
 
 func TestMissingSimulatorChecksAreCaught(t *testing.T) {
 	tree := snippet(t, "checker/a.go", `package checker; const a = "gap: %d"`)
-	for cell, want := range map[string]string{`"gap"`: "", "None: sockets": "", `"gaps"`: "no check", "None": "third"} {
-		wantBreach(t, simulatorChecks(tree, "| Invariant |\n| a | b | "+cell+" | c |", ""), want)
+	for cell, want := range map[string]string{`"gap"`: "", "core: TestA": "", `"gaps"`: "no check", "None": "third"} {
+		wantBreach(t, simulatorChecks(tree, "| Invariant |\n| a | b | "+cell+" |", ""), want)
 	}
 	wantBreach(t, simulatorChecks(tree, "", "## Guarantees\n1. **Order.** Text"), "guarantee Order")
 }

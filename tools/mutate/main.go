@@ -3,6 +3,13 @@
 //
 // All sampled mutations are compiled into one build and switched on one at a time. A first pass
 // with none switched on must succeed, and records which seeds and tests each mutation can affect.
+//
+// A condition or an operand of a logical operator becomes always true or always false. An assignment, increment or
+// call statement is removed. An integer comparison gets the opposite result for equal operands. Integer + and -, and
+// min and max, are exchanged. Packages that use real files or sockets are not mutated.
+//
+// A mutation also counts as caught if it exceeds 3 GiB of memory (enforced on Linux), or five times the unmutated CPU
+// time plus 5 seconds. An undecided verdict does not count.
 package main
 
 import (

@@ -237,8 +237,8 @@ func (c *VerifyCmd) Run(_ context.Context, std *cli.Stdio) error {
 	fmt.Fprintf(std.Out, "disk %x, start %d; %s; %s in the segments of %s\n", r.Disk, r.Starts,
 		cli.Count(r.Records, "journal record"), cli.Count(r.Batches, "batch"), cli.Count(r.Groups, "partition"))
 	if r.Torn != nil {
-		fmt.Fprintf(std.Out, "the journal ends with a torn write at byte %d of journal/%s; the write was never "+
-			"acknowledged and is truncated at the next start\n", r.Torn.Position, r.Torn.File)
+		fmt.Fprintf(std.Out, "the journal has padding or an unacknowledged write from byte %d of journal/%s, as is "+
+			"normal after a crash; the next start truncates it\n", r.Torn.Position, r.Torn.File)
 	}
 	for _, f := range r.Findings {
 		fmt.Fprintf(std.Out, "DAMAGED %s at byte %d: %s\n", f.File, f.Position, f.Cause)

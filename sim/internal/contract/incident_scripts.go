@@ -164,7 +164,7 @@ func outage(c *cluster) {
 	in.wait(3 * time.Second)
 
 	in.handler = failAll
-	in.allowed = []diagnosis.Cause{diagnosis.Failing, diagnosis.Stuck}
+	in.allowed = []diagnosis.Cause{diagnosis.Failing}
 	isOpen := func() bool { return in.subscription().Description.Health.Breaker.State == call.BreakerOpen }
 	// Without dead letters, only the first message of each partition or key can fail.
 	heads := in.partitions
@@ -177,6 +177,9 @@ func outage(c *cluster) {
 		in.within(3*slack, "the breaker opens", isOpen)
 		in.awaitAlarm(diagnosis.Failing, slack)
 		in.wait(2 * time.Second) // for the buffered messages
+	} else {
+		// The guide's table of causes gives "failing" only from three different messages on.
+		in.allowed = append(in.allowed, diagnosis.Stuck)
 	}
 	began, before := in.Loop.Now, len(in.starts)
 	in.wait(in.rand.Between(0, 20*time.Second))
@@ -190,9 +193,7 @@ func outage(c *cluster) {
 	}
 
 	in.handler = succeedQuickly
-	if opens {
-		in.allowed = []diagnosis.Cause{diagnosis.Failing} // the messages that have failed are not stuck
-	} else {
+	if !opens {
 		in.allowed = append(in.allowed, diagnosis.TooSlow) // nothing was acked during the window of the rates
 	}
 	dead := in.end(breaker.MaxProbeInterval + failoverTime + 3*slack)

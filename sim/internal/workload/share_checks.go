@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/internal/sharegroup"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // The invariants of share groups.
@@ -66,11 +67,16 @@ func (c *shareChecker) violate(invariant, format string, args ...any) {
 	}
 }
 
-// hideAttempts keeps the history from judging delivery counts by a limit that changes, or against a circuit breaker,
-// whose probes use no attempt.
+// hideAttempts removes the delivery counts that the history cannot judge. It knows no circuit breaker, and only the
+// lowest of the limits that a group sets. checkDeliveryCounts still bounds those counts from above.
 func (c *shareChecker) hideAttempts(pull *checker.Pull) {
-	for i := 0; i < len(pull.Messages) && (c.group.reconfigures || c.group.hasBreaker); i++ {
-		pull.Messages[i].Attempt = 0
+	g := c.group
+	for i := range pull.Messages {
+		m := &pull.Messages[i]
+		exceedsLowestLimit := g.reconfigures && m.Attempt > g.attempts
+		if exceedsLowestLimit || g.run.World.Excused(world.BreakerSavesAttempts, g.hasBreaker) {
+			m.Attempt = 0
+		}
 	}
 }
 

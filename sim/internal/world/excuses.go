@@ -32,10 +32,13 @@ var (
 		"`tapedeck topic get` warns for a day or until the leader changes"}
 	OverloadDelaysFailover = Excuse{"failover time, right after an overload", "operations/networking.md",
 		"a failover can take up to 10 s longer"}
+	BreakerSavesAttempts = Excuse{"lower bound on a share group's delivery counts: a circuit breaker",
+		"guides/failing-consumers.md", "Failures then use no attempts."}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
-		MemberWithoutHandover, LeaderNamedInIsolation, SeekOutcomeUnknown, DeletionWarningLasts, OverloadDelaysFailover}
+		MemberWithoutHandover, LeaderNamedInIsolation, SeekOutcomeUnknown, DeletionWarningLasts, OverloadDelaysFailover,
+		BreakerSavesAttempts}
 )
 
 // Excused returns applies, and records the excuse if that is true.

@@ -17,7 +17,7 @@
 //
 // # Memory
 //
-// docs/reference/limits.md has the budgets that clients use. The internal queues get these shares of
+// docs/reference/limits.md has the budgets that clients use. The internal queues and caches get these shares of
 // the memory limit:
 //
 //   - Received peer packets: 1/16, from 16 to 64 MiB. Further packets are dropped and sent again.
@@ -27,6 +27,18 @@
 //   - The journal since the last checkpoint, which is read into memory at startup: 1/64, from 4 to 64 MiB,
 //     or up to 4 times that with over 256 partitions or heavy publishing, or three times the size of a
 //     checkpoint above 1 MiB. A checkpoint then starts.
+//   - Recent messages: 1/8 or what the other budgets leave, from 4 to 256 MiB, and 4 MiB per partition. Older ones
+//     are read from disk. A --recent-memory other than 256MiB overrides the share.
+//   - Stored batches above 64 KiB that are read in parts: a quarter of the cache of recent messages, up to 32 MiB
+//     or one batch. Decompressed batches: 1/16, from 16 to 128 MiB, or one batch. These two caches keep a small pull
+//     from reading or decompressing its whole batch again. They drop the least recently used.
+//   - Scheduled messages that are being released or copied: 1/32, from 8 to 64 MiB, or one message. Topics wait
+//     in order. Those due within 10 minutes have their own budget, which is divided equally among their topics.
+//   - The keys of each of the two compaction passes: about 1/64, from 4 to 64 MiB, which is 196,608 to 3,145,728
+//     keys. Another pass takes the rest.
+//   - Downloads from the object store: 1/16, from 16 to 128 MiB. The least recently used are dropped, or reads wait.
+//     Uploads use up to 32 MiB more.
+//   - Messages held for push: 1/32, from 8 to 256 MiB. Package pusher divides them.
 //
 // # File descriptors
 //

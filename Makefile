@@ -62,7 +62,8 @@ dist: ## build archives, .deb packages and checksums in dist/; PLATFORMS=linux/a
 run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the following ports
 	bin/tapedeck dev --nodes $(NODES)
 
-demo: build ## start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
+demo: ## build bin/tapedeck, start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
+	$(GO) build -o bin/ ./cmd/tapedeck
 	bin/tapedeck demo
 
 test: SKIP = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"

@@ -15,7 +15,7 @@ var (
 	scenarioName = regexp.MustCompile(`\bscenarios/\w+\.txt`)
 )
 
-// Design checks the package map in docs/internals/packages.md: it lists every package except nested
+// Design checks the package map in docs/internals/packages.md: it lists every package except
 // internal ones, and every directory that it lists exists.
 func Design(t *Tree, design string) ([]Breach, error) {
 	var breaches []Breach
@@ -31,7 +31,7 @@ func Design(t *Tree, design string) ([]Breach, error) {
 	}
 	for _, f := range t.Files {
 		pkg := f.Package()
-		if !f.Test && !f.Generated && !mapped[pkg] && !strings.Contains(pkg+"/", "/internal/") {
+		if !f.Test && !f.Generated && !mapped[pkg] && !strings.Contains("/"+pkg+"/", "/internal/") {
 			mapped[pkg] = true
 			breach("the package map has no row for " + pkg)
 		}

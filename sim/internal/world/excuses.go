@@ -33,7 +33,7 @@ var (
 	OverloadDelaysFailover = Excuse{"failover time, right after an overload", "operations/networking.md",
 		"a failover can take up to 10 s longer"}
 	BreakerSavesAttempts = Excuse{"lower bound on a share group's delivery counts: a circuit breaker",
-		"guides/failing-consumers.md", "Failures then use no attempts."}
+		"guides/failing-consumers.md", "While it is open, failures use no attempts."}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -78,5 +79,24 @@ func TestRedeliveriesAreCountedOverSeeks(t *testing.T) {
 	b.failover()
 	if n := b.describe().Cursors[0].Returned; n != 3 {
 		t.Fatalf("%d redeliveries, want 3", n)
+	}
+}
+
+func TestAThrottledAckIsNotARunningHandler(t *testing.T) {
+	b := sharedBench(t, 1, model.SubscriptionSettings{})
+	b.Cat.Cluster = compat.V6
+	b.machine().config.MaxAhead = 1
+	d := b.draw("a", 0, 5, 5)
+	running := func() call.RunningMessage { return b.describe().Cursors[0].Health.Running }
+	b.ackEach("a", d.Generation, 2)
+	if r := running(); !r.Present || r.Offset != 0 {
+		t.Fatalf("the message at the cursor can be acked, but the running one is %+v", r)
+	}
+	b.giveBack("a", d, time.Minute, 0, 1, 3)
+	if b.ackEach("a", d.Generation, 4).Err == nil {
+		t.Fatal("the ack was not throttled")
+	}
+	if r := running(); r.Present {
+		t.Errorf("offset %d counts as running", r.Offset)
 	}
 }

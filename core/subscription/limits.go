@@ -36,6 +36,11 @@ var limitNames = [noLimit]string{
 	"acked_ranges", "coordinator_state", "max_in_flight", "max_in_flight_per_member", "partition_window", "isolation",
 }
 
+// refusesAcks reports whether an obstacle is a limit that throttles the acks of messages beyond the cursor.
+func refusesAcks(o call.Obstacle) bool {
+	return o.Limit == limitNames[limitAckedRanges] || o.Limit == limitNames[limitStateBytes]
+}
+
 // LimitCounts counts partitions by the limit that stops their delivery.
 type LimitCounts struct{ partitions [noLimit]int }
 
@@ -74,12 +79,13 @@ func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionS
 	for p := range st.partitions {
 		part, status := &st.partitions[p], m.delivery(st).partitionStatus(model.Partition(p), limited, &t)
 		switch {
-		case h.Now() < status.deliveredAt.Add(limitGrace) && ls.emptyAt < status.deliveredAt:
-			status.limit = noLimit
+		// These two limits refuse acks while new messages are still delivered, so they have no grace period.
 		case len(part.acked) >= m.config.MaxAhead:
 			status.limit = limitAckedRanges
 		case len(part.acked) >= fewAhead && m.weight.bytes > m.config.StateBytes:
 			status.limit = limitStateBytes
+		case h.Now() < status.deliveredAt.Add(limitGrace) && ls.emptyAt < status.deliveredAt:
+			status.limit = noLimit
 		}
 		out[p] = status
 	}

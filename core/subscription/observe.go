@@ -154,6 +154,9 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 			facts.Waiting = seen - part.leased()
 		}
 		facts.Failed = s.describeFailed(part, now, age)
+		if refusesAcks(d.Cursors[i].Obstacle) && facts.Running.Offset != part.cursor {
+			facts.Running = call.RunningMessage{} // its handler may have ended long ago
+		}
 		if facts.Running.Present {
 			facts.Running.Member = s.st.nameOf(s.ls.health.First(p).Holder)
 		}

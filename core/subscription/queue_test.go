@@ -182,7 +182,11 @@ func TestDescribeNamesTheLimit(t *testing.T) {
 				tc.prepare(b)
 			}
 			b.draw("a", 0, maxFailed, maxFailed)
-			check("")
+			if refusesAcks := name == "acked_ranges" || name == "coordinator_state"; refusesAcks {
+				check("limit " + name) // although deliveries go on
+			} else {
+				check("")
+			}
 			b.Advance(time.Second)
 			check("limit " + name)
 			b.seek(0, 0)

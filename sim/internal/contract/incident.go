@@ -53,8 +53,9 @@ type incident struct {
 	overtaken  map[call.PartitionOffset]bool // a later message of its key has succeeded first
 	discarded  map[call.PartitionOffset]bool
 
-	allowed    []diagnosis.Cause // alarms
-	failoverAt time.Duration     // of the latest one; 0: none
+	allowed         []diagnosis.Cause // alarms
+	failoverAt      time.Duration     // of the latest one; 0: none
+	wasAckThrottled bool
 }
 
 func succeedQuickly(call.PartitionOffset) behavior { return behavior{} }
@@ -164,7 +165,9 @@ func (in *incident) watchDiagnosis() {
 		}
 		d := diagnosis.Of(result.(*call.GetSubscriptionResult))
 		lacksLeader := d.Cause == diagnosis.Blocked && in.isFailingOver()
-		if d.Alarm && !slices.Contains(in.allowed, d.Cause) && !lacksLeader {
+		// Some nodes allow only a few acked ranges. The guide's table of causes calls that "limit".
+		isAtRangeLimit := d.Cause == diagnosis.Limit && in.wasAckThrottled
+		if d.Alarm && !slices.Contains(in.allowed, d.Cause) && !lacksLeader && !isAtRangeLimit {
 			in.Violate(in.name, "false alarm %v in %s: %s", d.Cause, in.describe(), d.Summary)
 		}
 	})

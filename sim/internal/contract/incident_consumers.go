@@ -24,6 +24,12 @@ func (j *job) at() call.PartitionOffset {
 	return call.PartitionOffset{Partition: j.Partition, Offset: j.Offset}
 }
 
+func (in *incident) noteResponse(q call.Client, err *model.Error) {
+	if _, isAck := q.(*call.Ack); isAck && err != nil && err.Reason == model.ReasonThrottled {
+		in.wasAckThrottled = true
+	}
+}
+
 // nativeConsumer runs handlers as the Go client's Run does.
 type nativeConsumer struct {
 	in          *incident
@@ -54,6 +60,7 @@ func (w *nativeConsumer) step() {
 	}
 	for _, send := range s.Poll(in.now()) {
 		in.Call(in.anyNode(), "consumer", send.Call, send.Deadline, func(result call.ClientResult, err *model.Error) {
+			in.noteResponse(send.Call, err)
 			s.Done(in.now(), send.ID, result, err)
 		})
 	}
@@ -134,6 +141,7 @@ func (w *detachedConsumer) call(q call.Client, then func(call.ClientResult)) {
 	w.busy = true
 	w.in.Call(w.in.anyNode(), "consumer", q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 		w.busy = false
+		w.in.noteResponse(q, err)
 		if err == nil {
 			then(result)
 		}

@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string, std *cli.Stdio) int {
 	}
 	exit := -1
 	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(progress.Unwrap(std.Out), std.Err),
-		kong.Exit(func(code int) { exit = code }))...)
+		ignoreOtherCommands(args), kong.Exit(func(code int) { exit = code }))...)
 	if err != nil {
 		fmt.Fprintln(std.Err, "tapedeck:", err)
 		return 2

@@ -66,17 +66,20 @@ demo: ## build bin/tapedeck, start a cluster and demonstrate publish, pull, ack,
 	$(GO) build -o bin/ ./cmd/tapedeck
 	bin/tapedeck demo
 
-test: SKIP = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"
+SKIP_SLOW = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"
+
+test: SKIP = $(SKIP_SLOW)
 test: unit ## run the Go tests except the slowest, and simulate TEST_SEEDS
 
-unit: build ## the same with the slowest tests
-	bin/tapedeck-sim sweep --seeds $(TEST_SEEDS)
+# The tests come first, because they keep every core busy while the packages compile.
+unit: ## the same with the slowest tests
 	$(GO) test -p 3 -vet=off $(SKIP) ./...
+	@$(MAKE) --no-print-directory sweep SEEDS=$(TEST_SEEDS)
 
 race: race-concurrent race-pure ## run the race detector
 
-race-concurrent: ## test node/live, client and segments with the race detector
-	$(GO) test -race -vet=off ./node/live/... ./node/livetest ./client/...
+race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest tests
+	$(GO) test -race -vet=off $(if $(filter 1,$(QUICK)),$(SKIP_SLOW)) ./node/live/... ./node/livetest ./client/...
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
 race-pure: race-seeds ## test the single-threaded core and node, and simulate RACE_SEEDS with the race detector

@@ -9,7 +9,8 @@ slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
 	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
-	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce)
+	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
+	TestAFilmChangesNothing TestEngine TestSeeds TestTheModelRejectsFalseHistories)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \

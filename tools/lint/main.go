@@ -15,6 +15,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 func main() {
@@ -58,6 +60,9 @@ func (j *job) run(linter string) ([]string, error) {
 		"run", "--config", filepath.Join(root, ".golangci.yml"), "--build-tags", j.tag, "--path-mode", "abs",
 		"--output.json.path", "stdout", "--show-stats=false", "--issues-exit-code", "0",
 	}
+	// Most jobs for another platform have no tests, and need not compile those of their packages.
+	isTest := func(file string) bool { return strings.HasSuffix(file, "_test.go") }
+	args = append(args, "--tests="+strconv.FormatBool(slices.ContainsFunc(j.files, isTest)))
 	for _, file := range j.files {
 		if !j.standalone {
 			file = filepath.Dir(file)

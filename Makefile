@@ -78,8 +78,9 @@ unit: ## the same with the slowest tests
 
 race: race-concurrent race-pure ## run the race detector
 
-race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest tests
-	$(GO) test -race -vet=off $(if $(filter 1,$(QUICK)),$(SKIP_SLOW)) ./node/live/... ./node/livetest ./client/...
+race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest tests and those of permissions
+	$(GO) test -race -vet=off $(if $(filter 1,$(QUICK)),$(SKIP_SLOW)) \
+		$$($(GO) list ./node/live/... ./node/livetest ./client/... $(if $(filter 1,$(QUICK)),| grep -v /authtest))
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
 race-pure: race-seeds ## test the single-threaded core and node, and simulate RACE_SEEDS with the race detector

@@ -10,7 +10,8 @@ slow_computing=$(alternatives \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
 	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
-	TestAFilmChangesNothing TestEngine TestSeeds TestTheModelRejectsFalseHistories)
+	TestAFilmChangesNothing TestEachFaultHasAnEffect TestEngine TestSeeds TestSeededWorkloads \
+	TestTheModelRejectsFalseHistories TestWords)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \
@@ -30,11 +31,12 @@ integration_computing="TestIntegration($(alternatives \
 
 # make test-integration QUICK=1, which CI runs, skips these.
 outside_sample="^TestIntegration($(alternatives \
-	AddressChangesWithSecurity Compacted Scheduled \
+	AddressChangesWithSecurity AFourthNodeEvensOutTheDisks Compacted Healing Replay Scheduled SlowLinks \
+	EcosystemSpring ExecExamples Memory StreamsRestoresFromCompactedChangelog WatermillSuite \
 	ACLsAsInKafka ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
 	AJoinPausesNoOtherMember EcosystemSpringShareListener ShareGroupTools \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
-	ReplayApplicationBugs ReplayKafkaServiceBugs PubsubHandlers PubsubUnreadMessages \
+	ReplayApplicationBugs ReplayBroker ReplayKafkaClients ReplayKafkaServiceBugs ExampleModule FiveNodes \
+	PubsubHandlers PubsubUnreadMessages \
 	Install MacOS Prometheus))\$|$(alternatives \
-	'^TestIntegrationHealing$/^(grow|lose-rack)$' '^TestIntegrationRollingUpgrade$/^v1$' \
-	'^TestIntegration(Incidents|Outage)$/^(typescript|python)')"
+	'^TestIntegrationRollingUpgrade$/^v1$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

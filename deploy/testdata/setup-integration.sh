@@ -3,9 +3,9 @@
 # Debian packages are only unpacked, so no service is installed or started.
 set -eu
 cd "$(dirname "$0")/../.."
-kubernetes_validate=1.37.0 check_jsonschema=0.39.0 dockerfile_utils=0.16.3 helm=4.2.0
+kubernetes_validate=1.37.0 check_jsonschema=0.39.0 dockerfile_utils=0.16.3
+helm=$(sh tools/tool.sh helm)
 dir=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}
-helm_dir=$dir/helm-$helm
 dir=$dir/deploy-$kubernetes_validate-$check_jsonschema-$dockerfile_utils
 
 if [ ! -f "$dir/complete" ]; then
@@ -26,14 +26,10 @@ if [ ! -f "$dir/complete" ]; then
 	npm install --silent --no-audit --no-fund --ignore-scripts --prefix . "dockerfile-utils@$dockerfile_utils"
 	touch complete
 fi >&2
-if [ ! -x "$helm_dir/bin/helm" ]; then # building it takes minutes, so conda-forge's binary is preferred
-	{ command -v micromamba && micromamba create -q -y -p "$helm_dir" -c conda-forge "kubernetes-helm=$helm"; } ||
-		GOBIN=$helm_dir/bin go install "helm.sh/helm/v4/cmd/helm@v$helm"
-fi >&2
 for program in systemd-analyze systemd-sysusers curl openssl; do
 	command -v $program >/dev/null || {
 		echo "setup: the deployment tests need $program (Debian packages: systemd curl openssl)" >&2
 		exit 1
 	}
 done
-echo "$dir/usr/bin:$dir/venv/bin:$dir/node_modules/.bin:$helm_dir/bin"
+echo "$dir/usr/bin:$dir/venv/bin:$dir/node_modules/.bin:${helm%/*}"

@@ -191,6 +191,28 @@ func TestACrashDeadLettersOnlyTheRecordThatCausesIt(t *testing.T) {
 	equal(t, "discarding", c.shareSubscription().GetDiscardsMessages(), false)
 }
 
+func TestAReleasedRecordHasItsLastAttemptAlone(t *testing.T) {
+	c := start(t, 1)
+	equal(t, "the configuration", c.configureGroup("share.auto.offset.reset", "earliest",
+		"share.delivery.count.limit", "2"), 0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a", "b", "c")), 0, 0)
+	m := c.shareMember("m", 0)
+	equal(t, "the first attempts", m.acquire(longWait), "a#1 b#1 c#1")
+	equal(t, "the releases", m.acknowledge(0, release, release, release), 0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("d", "e")), 0, 3)
+
+	// The member keeps every record, which holds back none of the others.
+	got := []string{m.acquire(longWait)}
+	for len(strings.Fields(strings.Join(got, " "))) < 5 {
+		got = append(got, m.acquire(longWait))
+	}
+	for _, alone := range []string{"a#2", "b#2", "c#2"} {
+		if !slices.Contains(got, alone) {
+			t.Errorf("no fetch had only %s: %q", alone, got)
+		}
+	}
+}
+
 func TestAShareGroupUsesAnOperatorsSubscription(t *testing.T) {
 	c := start(t, 1)
 	must(c.native.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{Topic: "t", Name: "ordered"}))

@@ -41,6 +41,11 @@ linters:
       checks: ["all", "-ST1000"] # tools/house looks after package comments
   exclusions:
     generated: strict
+    rules:
+      # This version of unused misses the calls of a generic type's methods through a generic interface.
+      - path: core/internal/settings/table\.go
+        linters: [unused]
+        text: func setting\[
 
 formatters:
   enable:

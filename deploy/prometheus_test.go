@@ -89,8 +89,8 @@ func dashboardQueries(t *testing.T) (queries []string) {
 	return replaceAll(queries, "$job", "tapedeck", "$node", ".*", "$__rate_interval", "5m")
 }
 
-// commitOffset creates the consumer group g.
-func commitOffset(t *testing.T, dir, address string) error {
+// createGroups creates the consumer group g and the share group workers.
+func createGroups(t *testing.T, dir, address string) error {
 	socket, err := tls.Dial("tcp", address, anonymousClient(t, dir).Transport.(*http.Transport).TLSClientConfig)
 	if err != nil {
 		return err
@@ -103,6 +103,13 @@ func commitOffset(t *testing.T, dir, address string) error {
 	resp, err := conn.Call(kafkatest.Commit("g", "single", 0, 0))
 	if err == nil && resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode != 0 {
 		return fmt.Errorf("commit: %+v", resp)
+	}
+	if err != nil {
+		return err
+	}
+	resp, err = conn.Call(kafkatest.ShareJoin("workers", "a", "single"))
+	if err == nil && resp.(*kmsg.ShareGroupHeartbeatResponse).ErrorCode != 0 {
+		return fmt.Errorf("join: %+v", resp)
 	}
 	return err
 }
@@ -123,7 +130,7 @@ func TestIntegrationPrometheus(t *testing.T) {
 		tapedeck subscription create orders/mail; seq 500 | tapedeck pub orders --no-direct; tapedeck sub orders/mail`)
 	// The push metrics exist per subscription. Its topic stays empty, so nothing is posted.
 	admin.run("tapedeck subscription create single/hook --mode shared --push-url https://" + nodes[0].address)
-	eventually(t, func() error { return commitOffset(t, dir, kafkaAddress) })
+	eventually(t, func() error { return createGroups(t, dir, kafkaAddress) })
 	p.await(`tapedeck_consumer_group_lag{group="g", topic="single"} == 0`,
 		`sum(tapedeck_topic_published_messages_total{topic="orders"}) == 500`,
 		`sum(tapedeck_topic_read_bytes_total) >= sum(tapedeck_topic_published_bytes_total) > 0`)

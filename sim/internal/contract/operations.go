@@ -50,18 +50,19 @@ func permanentLosses(c *cluster) {
 // fullDisks leaves little space on the leader's disk, then on the followers', and then on all disks.
 func fullDisks(c *cluster) {
 	const low = 1 << 20
+	const margin = 64 << 10 // a checkpoint can free some space at any time
 	c.options.Limits.FreeLow, c.options.Limits.FreeHigh, c.options.Harm.Full = low, 2*low, 1
 	c.start(1)
 	c.subscribe("s", settings{Mode: c.anyMode()})
 	c.refuseOneBatch(low)
 	leader := c.topic("t").Partitions[0].Leader
-	c.Node(leader).Disk.SetFree(low - 1)
+	c.Node(leader).Disk.SetFree(low - margin)
 	c.eventually("a node with space leads", func() bool { return c.topic("t").Partitions[0].Leader != leader })
 	published := c.publish(2)
 	leader = c.topic("t").Partitions[0].Leader
 	for _, n := range c.Nodes {
 		if n.ID != leader {
-			n.Disk.SetFree(low - 1)
+			n.Disk.SetFree(low - margin)
 		}
 	}
 	c.wait(3 * time.Second)
@@ -75,7 +76,7 @@ func fullDisks(c *cluster) {
 		}
 		c.wait(3 * time.Second)
 	}
-	for _, free := range []uint64{low - 1, 2*low - 64<<10} {
+	for _, free := range []uint64{low - margin, 2*low - margin} {
 		setFree(free)
 		c.refused(model.ReasonDiskFull, publishTo(0, c.messages(1)...))
 	}

@@ -161,7 +161,9 @@ func TestIntegrationPrometheus(t *testing.T) {
 		`ALERTS{alertstate="firing", alertname="TapedeckPeerUnreachable", peer="n3"}`,
 		`ALERTS{alertstate="firing", alertname="TapedeckPartitionsLeaderless"}`)
 	nodes[2].start()
-	p.await(quiet)
+	// The alert for the subscriptions that were blocked stays pending for two minutes after their alarms have ended.
+	p.await("max(tapedeck_subscription_alarm) == 0",
+		`absent(ALERTS{alertname!~"TapedeckDiskFillingUp|TapedeckSubscriptionFallingBehind"})`)
 	for _, line := range []string{`INFO msg="topic created" node=n1 name=orders`, `INFO msg="leadership gained"`,
 		`WARN msg="peer is unreachable" node=n1 peer=n3`, `ERROR msg="raft groups have no leader"`,
 		`INFO msg="peer is reachable again"`} {

@@ -23,10 +23,17 @@ const (
 	ackStale
 )
 
-// superseded reports whether a later pull has begun, or another try of this one got messages.
-// The member sees only one response, so leasing more could leave a gap in a key's order.
-func (d *sharedDelivery) superseded(mb *member, sequence uint64) bool {
-	return sequence != 0 && (sequence < d.worker(mb.id).sequence || len(d.replay(mb, sequence)) > 0)
+// superseded reports whether a later pull has begun, or another try of this one has got messages or is in the same
+// entry. The member sees only one response, so leasing more could leave a gap in a key's order.
+func (d *sharedDelivery) superseded(mb *member, req *call.Deliver, entry []leasePull) bool {
+	if req.PullSequence == 0 {
+		return false
+	}
+	// Apply gives a request with the same token the same messages again.
+	isOtherTry := func(token uint64) bool { return token == 0 || token != req.Token }
+	isRival := func(p leasePull) bool { return p.id == d.st.id && p.session == mb.joined && isOtherTry(p.token) }
+	hasMessages := len(d.replay(mb, req.PullSequence)) > 0 && isOtherTry(mb.token)
+	return req.PullSequence < d.worker(mb.id).sequence || hasMessages || slices.ContainsFunc(entry, isRival)
 }
 
 // keyHolder returns the session whose keys a pull may continue, or 0 for a pull that holds its

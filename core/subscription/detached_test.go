@@ -76,7 +76,7 @@ func TestSupersededDetachedPullLeasesNothing(t *testing.T) {
 	b, _ := detachedBench(t)
 	b.grant("a", 2)
 	b.grant("a", 3)
-	b.wantGave(must[*call.Delivered](b, b.detachedRead(2, 3, 4)))
+	_ = b.fails(b.detachedRead(2, 3, 4), model.Unavailable, call.ReasonGrantAnew)
 	b.wantGave(must[*call.Delivered](b, b.detachedRead(3, 3, 4)), got{3, 1})
 }
 

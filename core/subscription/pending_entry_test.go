@@ -65,3 +65,30 @@ func TestExtendingAnAckedMessageSucceedsWhileALaterLeaseExpires(t *testing.T) {
 		t.Errorf("the acked message got the error %v, and the expiring one %v", acked(), expiring())
 	}
 }
+
+// The member sees the response of only one try. If another leased more, a key's later messages could come first.
+func TestOnlyOneTryOfAPullLeasesMessages(t *testing.T) {
+	for name, shareAnEntry := range map[string]bool{"one entry": true, "two entries": false} {
+		b := sharedBench(t, 1, model.SubscriptionSettings{})
+		generation := b.grant("a", 1).Generation
+		b.grant("b", 1)
+		try := func(member model.MemberID, token uint64, from model.Offset) *call.Deliver {
+			return &call.Deliver{Target: target(), Member: member, Generation: generation, PullSequence: 1, Token: token,
+				Ranges: []call.Range{span(0, from, from+2)}}
+		}
+		if shareAnEntry {
+			b.Call(try("b", 6, 0)) // the others wait for its entry
+		}
+		first, retry := b.Call(try("a", 7, 2)), b.Call(try("a", 8, 4))
+		b.Settle()
+		if answer := b.Answers[first]; answer.Err != nil {
+			t.Errorf("%s: the first try failed: %v", name, answer.Err)
+		}
+		if answer := b.Answers[retry]; answer.Err == nil || answer.Err.Reason != call.ReasonGrantAnew {
+			t.Errorf("%s: the retry got %+v, want to be told to pull again", name, answer.Resp)
+		}
+		if !b.grant("a", 1).Replay {
+			t.Errorf("%s: the next try does not repeat the first", name)
+		}
+	}
+}

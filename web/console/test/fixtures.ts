@@ -27,7 +27,9 @@ export async function screenshot(page: Page, name: string, fullPage = false): Pr
 
 /** Fails if something scrolls sideways, or if a line ends inside a word. */
 export async function expectToFit(page: Page): Promise<void> {
-  const problems = await page.evaluate(() => {
+  const problems = await page.evaluate(async () => {
+    // A chart takes the width of a resized window only in the next frame.
+    await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
     const found = [...document.querySelectorAll("html, .scroll, .card, dialog, dialog .body")]
       .filter((element) => element.scrollWidth > element.clientWidth)
       .map((element) => `${element.tagName}.${element.className} scrolls sideways`);

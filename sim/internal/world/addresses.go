@@ -56,12 +56,32 @@ func (n *Node) knowsAMember() bool {
 	})
 }
 
+// isLastContact reports whether a move of this node would cut off another, whose own move is not complete: the
+// catalog does not have its address yet, and it has no other node's. The manual says to move one node at a time.
+func (n *Node) isLastContact() bool {
+	w := n.World
+	others := slices.DeleteFunc(slices.Clone(w.Nodes), func(o *Node) bool { return o == n || o.Harm.Retired })
+	for _, moved := range others {
+		if moved.book.own == "" || slices.Contains(w.peersOf(n), moved.ID) {
+			continue
+		}
+		isListed := func(m *model.Node) bool { return m.ID == moved.ID && m.Address == moved.book.own }
+		isContact := func(o *Node) bool {
+			return o != moved && (moved.canDial(o.ID) || slices.ContainsFunc(o.Host.Shard().Catalog().Nodes(), isListed))
+		}
+		if !slices.ContainsFunc(others, isContact) {
+			return true
+		}
+	}
+	return false
+}
+
 // configurePeers returns the peer list for a start, and may first move the node. Nodes move one at a time.
 func (n *Node) configurePeers() (peers []model.Node) {
 	w := n.World
 	absent := func(other *Node) bool { return other != n && !other.Harm.Retired && !other.runsAsMember() }
 	if every := w.Opts.Operator.Readdress; every > 0 && n.Boot > 1 && n.Boot%every == 0 &&
-		!slices.ContainsFunc(w.Nodes, absent) && n.knowsAMember() {
+		!slices.ContainsFunc(w.Nodes, absent) && n.knowsAMember() && !n.isLastContact() {
 		n.book.own = fmt.Sprintf("%s-%d:7070", n.ID, n.Boot)
 		w.Fault(n.ID, KindNotice, "moves to %s", n.book.own)
 		w.Probe(probeAddressChanged)

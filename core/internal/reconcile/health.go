@@ -129,7 +129,8 @@ func (r *Reconciler) nextState(n *model.Node, probe Probe, medianCapacity uint64
 		s.Health, s.Outages = model.NodeUnreachable, n.Outages+1
 	case n.Health == model.NodeUnreachable && r.now >= r.repairAt(n):
 		s.Health, s.Failures = model.NodeFailed, min(n.Failures+1, maxFailures)
-		r.warn("node %s has been unreachable for %v: replacing its replicas", n.ID, r.repairAfter)
+		r.warn("node %s has been unreachable for %v: replacing its replicas if other nodes can take them",
+			n.ID, r.repairAfter)
 	}
 	return s
 }

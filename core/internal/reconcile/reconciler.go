@@ -156,8 +156,9 @@ func (r *Reconciler) logProgress(starting bool) {
 // unreachable node could not be replaced, but that node may be back before it counts as failed.
 func (r *Reconciler) needsWarning(m call.MoveStatus) bool {
 	mayReturn := func(n *model.Node) bool { return n.ID == m.From && !evacuating(n) }
-	isForecast := m.Blocker == noSpareNode && slices.ContainsFunc(r.cat.Nodes(), mayReturn)
-	return m.State == call.MoveBlocked && !isForecast
+	isForecast := m.Reason == "repair" && slices.ContainsFunc(r.cat.Nodes(), mayReturn)
+	// While repair is suspended, no node comes to count as failed.
+	return m.State == call.MoveBlocked && (!isForecast || r.suspended != "")
 }
 
 // Status computes the current plan and starts nothing.

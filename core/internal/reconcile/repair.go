@@ -167,8 +167,6 @@ func (p *plan) whyFull(n model.NodeID) string {
 	return "has too little free disk space"
 }
 
-const noSpareNode = "every node already has a replica; add a node"
-
 // noTarget names the nodes that could take a replica of the group, and why they do not.
 func (p *plan) noTarget(g *group) delay {
 	const maxNamed = 5
@@ -188,7 +186,7 @@ func (p *plan) noTarget(g *group) delay {
 		reasons = append(reasons, "node "+string(n.ID)+" "+why)
 	}
 	if len(reasons) == 0 {
-		return blocked(noSpareNode)
+		return blocked("every node already has a replica; add a node")
 	}
 	return blocked("no node can take the replica: " + strings.Join(reasons, ", "))
 }

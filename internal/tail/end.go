@@ -63,7 +63,7 @@ func (r *Reader) findEndsDone(now model.Mono, result call.ClientResult, err *mod
 	s.call = nil
 	s.at = now.Add(maxRetry / 2)
 	if err != nil {
-		if isFinal(err) {
+		if r.isFinal(err) {
 			r.stop(err)
 		}
 		return

@@ -95,3 +95,21 @@ func TestACursorInAFinalGapIsCaughtUp(t *testing.T) {
 	c.expect(time.Second, "")
 	c.expectCaughtUp(true)
 }
+
+func TestLostDataFailsOnlyAReaderThatStopsAtTheEnd(t *testing.T) {
+	for _, stops := range []bool{true, false} {
+		c := newCluster(t, log{end: 1})
+		c.refuse = func(request call.Client) *model.Error {
+			if _, isRead := request.(*call.Fetch); isRead {
+				return model.Errorf(model.DataLoss, "the object is gone")
+			}
+			return nil
+		}
+		c.open(tail.Config{Start: earliest, StopAtEnd: stops})
+		c.run(time.Minute)
+		hasFailed := c.err != nil && c.err.Code == model.DataLoss
+		if hasFailed != stops || (c.warning != nil) == stops {
+			t.Errorf("stops at the end: %t, error: %v, warning: %v", stops, c.err, c.warning)
+		}
+	}
+}

@@ -20,18 +20,21 @@ type failureState struct {
 }
 
 // isFinal reports whether neither a retry nor another node can help.
-func isFinal(err *model.Error) bool {
+func (r *Reader) isFinal(err *model.Error) bool {
 	switch err.Code {
 	case model.InvalidArgument, model.NotFound, model.OutOfRange, model.PermissionDenied, model.Unauthenticated,
 		model.Unimplemented:
 		return true
+	case model.DataLoss:
+		// A reader that follows the topic goes on with the other partitions. One that stops at the end would hang.
+		return r.cfg.StopAtEnd
 	}
 	return false
 }
 
 // stop ends the reader. An error that is not final tells the client to try another node.
 func (r *Reader) stop(err *model.Error) {
-	if !isFinal(err) && err.Code != model.Unavailable {
+	if !r.isFinal(err) && err.Code != model.Unavailable {
 		err = model.Reasoned(model.Unavailable, model.ReasonNoLeader, minRetry, "%s", err.Message)
 	}
 	r.err = err
@@ -39,7 +42,7 @@ func (r *Reader) stop(err *model.Error) {
 
 // markFailed records a partition's error, or stops the reader if it is final.
 func (r *Reader) markFailed(p *partition, err *model.Error) {
-	if isFinal(err) {
+	if r.isFinal(err) {
 		r.stop(inPartition(p, err))
 		return
 	}

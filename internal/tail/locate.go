@@ -64,7 +64,7 @@ func (r *Reader) locateDone(now model.Mono, result call.ClientResult, err *model
 		for _, found := range r.inTurn(result) {
 			r.located(&r.partitions[asked[found.Index].Partition], found)
 		}
-	case isFinal(err):
+	case r.isFinal(err):
 		r.stop(err)
 	default:
 		for i := range asked {

@@ -45,7 +45,7 @@ func (r *Reader) lookupDone(now model.Mono, result call.ClientResult, err *model
 		l.at = now.Add(max(minRetry, err.RetryAfter))
 		// Reads need no metadata quorum, so a silence that has ended meanwhile is no reason to leave the node.
 		worksAgain := wasFresh && !l.needsFresh && r.failures.count == 0 && now < l.doubtAt
-		if err.Reason != model.ReasonThrottled && (isFinal(err) || !worksAgain) {
+		if err.Reason != model.ReasonThrottled && (r.isFinal(err) || !worksAgain) {
 			r.stop(err)
 		}
 		return
@@ -65,7 +65,8 @@ func (r *Reader) lookupDone(now model.Mono, result call.ClientResult, err *model
 // checkTopic returns an error unless the topic is the one that the positions belong to.
 func (r *Reader) checkTopic(topic *model.Topic) *model.Error {
 	if r.cfg.TopicID != 0 && r.cfg.TopicID != topic.ID {
-		return model.Errorf(model.NotFound, "topic %q was deleted and created again; its ID is now %d, not %d",
+		return model.Errorf(model.NotFound,
+			"topic %q was deleted and created again, or the cursor is another topic's; its ID is %d, not %d",
 			topic.Name, topic.ID, r.cfg.TopicID)
 	}
 	if given := r.cfg.Positions; len(given) > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -11,6 +12,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/internal/tail"
 )
 
 type tailCmd struct {
@@ -25,6 +27,17 @@ type tailCmd struct {
 	StopAtEnd bool `help:"Exit after the existing messages." env:"-"`
 }
 
+// Validate is called by the flag parser.
+func (c *tailCmd) Validate() error {
+	switch {
+	case c.Last > 0 && c.From != "latest":
+		return errors.New("pass either --last or --from")
+	case c.Last > tail.MaxLast:
+		return fmt.Errorf("--last %d exceeds the maximum of %d; use --from with a time instead", c.Last, tail.MaxLast)
+	}
+	return nil
+}
+
 // Run prints messages until it is interrupted, has enough, or stops at the end.
 func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	req, err := c.request(std)
@@ -32,16 +45,20 @@ func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return err
 	}
 	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, _ *printer) error {
-		tail, err := cl.Tail(ctx, req)
+		reader, err := cl.Tail(ctx, req)
 		if err != nil {
 			return err
 		}
-		tail.OnSkipped = func(partition uint32, from, to uint64) { noteSkipped(std, partition, from, to) }
-		tail.OnTrouble = func(err error) { _, _ = fmt.Fprintln(std.Err, "retrying:", err) }
+		hasMissed := false
+		reader.OnSkipped = func(partition uint32, from, to uint64) {
+			noteSkipped(std, partition, from, to)
+			hasMissed = hasMissed || !isDefaultStart(req.GetCursor(), partition, from)
+		}
+		reader.OnTrouble = func(err error) { _, _ = fmt.Fprintln(std.Err, "retrying:", err) }
 		write, stop := c.messageWriter(std)
 		defer stop()
 		printed := 0
-		for m, err := range tail.Messages(ctx) {
+		for m, err := range reader.Messages(ctx) {
 			if err == nil {
 				err = write(m)
 			} else if ctx.Err() != nil {
@@ -52,18 +69,28 @@ func (c *tailCmd) Run(ctx context.Context, std *cli.Stdio) error {
 				return err
 			}
 		}
+		if c.StopAtEnd && hasMissed {
+			return incomplete("retention deleted messages before they were read")
+		}
 		return nil
 	})
+}
+
+// isDefaultStart reports whether an offset is the 0 at which a partition starts that --from does not name.
+func isDefaultStart(cursor *tapedeckv1.TailCursor, partition uint32, offset uint64) bool {
+	isNamed := func(p *tapedeckv1.TailPosition) bool { return p.GetPartition() == partition }
+	return cursor != nil && offset == 0 && !slices.ContainsFunc(cursor.GetPositions(), isNamed)
 }
 
 func (c *tailCmd) request(std *cli.Stdio) (*tapedeckv1.TailRequest, error) {
 	req := &tapedeckv1.TailRequest{Topic: c.Topic, Filter: c.Filter, StopAtEnd: c.StopAtEnd}
 	switch {
-	case c.Last > 0 && c.From != "latest":
-		return nil, errors.New("pass either --last or --from")
 	case c.Last > 0:
 		req.Start = &tapedeckv1.TailRequest_Last{Last: c.Last}
 	case c.From == "latest":
+		if c.StopAtEnd {
+			std.Notef("tail starts at the end; for existing messages, add --last N or --from earliest")
+		}
 		req.Start = &tapedeckv1.TailRequest_Latest{Latest: &emptypb.Empty{}}
 	case c.From == "earliest":
 		req.Start = &tapedeckv1.TailRequest_Earliest{Earliest: &emptypb.Empty{}}

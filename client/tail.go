@@ -32,6 +32,7 @@ type Tail struct {
 	client    *Client
 	request   *tapedeckv1.TailRequest // without its start
 	topicID   uint64
+	clusterID uint64
 	positions []*tapedeckv1.TailPosition // by partition; they are replaced, never changed
 	hasWarned bool                       // the last response had a warning
 	last      uint32                     // messages by which the positions have yet to move back
@@ -58,7 +59,7 @@ func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, er
 	if err != nil {
 		return nil, err
 	}
-	t := &Tail{client: c, request: proto.CloneOf(r), topicID: first.GetTopicId()}
+	t := &Tail{client: c, request: proto.CloneOf(r), topicID: first.GetTopicId(), clusterID: first.GetClusterId()}
 	t.takePositions(first)
 	return t, nil
 }
@@ -66,7 +67,8 @@ func (c *Client) Tail(ctx context.Context, r *tapedeckv1.TailRequest) (*Tail, er
 // Cursor returns the place after the last message that Messages has yielded. As the start of another Tail, it
 // continues without a gap or repeat.
 func (t *Tail) Cursor() *tapedeckv1.TailCursor {
-	return proto.CloneOf(&tapedeckv1.TailCursor{TopicId: t.topicID, Positions: t.positions, Last: t.last})
+	cursor := &tapedeckv1.TailCursor{TopicId: t.topicID, ClusterId: t.clusterID, Positions: t.positions, Last: t.last}
+	return proto.CloneOf(cursor)
 }
 
 // takePositions keeps what the next stream needs of a response.

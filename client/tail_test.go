@@ -108,6 +108,17 @@ func TestTailStartsFiltersAndEnds(t *testing.T) {
 		tail := openTail(t, c, resumed(nothing))
 		expect(tail, "0", "1")
 
+		foreign := resumed(tail)
+		foreign.Topic = "orders"
+		if got := fmt.Sprintf("%016x", foreign.GetCursor().GetClusterId()); got != c.ClusterID() {
+			t.Errorf("the cursor names cluster %s, want %s", got, c.ClusterID())
+		}
+		foreign.GetCursor().ClusterId++
+		_, err := c.Tail(t.Context(), foreign)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != connect.CodeNotFound {
+			t.Errorf("with another cluster's cursor: %v", err)
+		}
+
 		if _, err := c.DeleteTopic(t.Context(), &tapedeckv1.DeleteTopicRequest{Topic: "orders"}); err != nil {
 			t.Fatal(err)
 		}

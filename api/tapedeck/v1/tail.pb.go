@@ -234,7 +234,10 @@ type TailCursor struct {
 	// Partitions that are not listed are read from offset 0.
 	Positions []*TailPosition `protobuf:"bytes,2,rep,name=positions,proto3" json:"positions,omitempty"`
 	// If set, reading starts this many messages before the positions. See TailResponse.last.
-	Last          uint32 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	Last uint32 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	// If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID. Nodes
+	// before release 0.6.0 ignore it.
+	ClusterId     uint64 `protobuf:"fixed64,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +289,13 @@ func (x *TailCursor) GetPositions() []*TailPosition {
 func (x *TailCursor) GetLast() uint32 {
 	if x != nil {
 		return x.Last
+	}
+	return 0
+}
+
+func (x *TailCursor) GetClusterId() uint64 {
+	if x != nil {
+		return x.ClusterId
 	}
 	return 0
 }
@@ -428,7 +438,9 @@ type TailResponse struct {
 	Ends []*TailEnd `protobuf:"bytes,8,rep,name=ends,proto3" json:"ends,omitempty"`
 	// Set once this and earlier responses cover every message before the ends. That includes all
 	// messages that were published before the stream began which found the ends. It then stays set.
-	CaughtUp      bool `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	CaughtUp bool `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	// The cluster's ID, for TailCursor. Nodes set it from release 0.6.0 on.
+	ClusterId     uint64 `protobuf:"fixed64,10,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +538,13 @@ func (x *TailResponse) GetCaughtUp() bool {
 	return false
 }
 
+func (x *TailResponse) GetClusterId() uint64 {
+	if x != nil {
+		return x.ClusterId
+	}
+	return 0
+}
+
 var File_tapedeck_v1_tail_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_tail_proto_rawDesc = "" +
@@ -545,19 +564,21 @@ const file_tapedeck_v1_tail_proto_rawDesc = "" +
 	" \x01(\bR\x0ereportCaughtUp\x12\x1e\n" +
 	"\vstop_at_end\x18\v \x01(\bR\tstopAtEnd\x12(\n" +
 	"\x04ends\x18\f \x03(\v2\x14.tapedeck.v1.TailEndR\x04endsB\a\n" +
-	"\x05start\"t\n" +
+	"\x05start\"\x93\x01\n" +
 	"\n" +
 	"TailCursor\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x127\n" +
 	"\tpositions\x18\x02 \x03(\v2\x19.tapedeck.v1.TailPositionR\tpositions\x12\x12\n" +
-	"\x04last\x18\x03 \x01(\rR\x04last\"?\n" +
+	"\x04last\x18\x03 \x01(\rR\x04last\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x04 \x01(\x06R\tclusterId\"?\n" +
 	"\aTailEnd\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\"t\n" +
 	"\fTailPosition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xfc\x02\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9b\x03\n" +
 	"\fTailResponse\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x127\n" +
 	"\bmessages\x18\x02 \x03(\v2\x1b.tapedeck.v1.FetchedMessageR\bmessages\x123\n" +
@@ -567,7 +588,10 @@ const file_tapedeck_v1_tail_proto_rawDesc = "" +
 	"\fsupports_end\x18\x06 \x01(\bR\vsupportsEnd\x12\x12\n" +
 	"\x04last\x18\a \x01(\rR\x04last\x12(\n" +
 	"\x04ends\x18\b \x03(\v2\x14.tapedeck.v1.TailEndR\x04ends\x12\x1b\n" +
-	"\tcaught_up\x18\t \x01(\bR\bcaughtUp2L\n" +
+	"\tcaught_up\x18\t \x01(\bR\bcaughtUp\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\n" +
+	" \x01(\x06R\tclusterId2L\n" +
 	"\vTailService\x12=\n" +
 	"\x04Tail\x12\x18.tapedeck.v1.TailRequest\x1a\x19.tapedeck.v1.TailResponse0\x01B9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 

@@ -19,6 +19,7 @@ import { Connection, type ClientOptions } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
 import { checkFields } from "./fields.js";
 import { Message, toTimestamp } from "./message.js";
+import { checkPosition, checkSignalOnly, clientOptions, producerOptions } from "./options.js";
 import { Producer, type ProducerOptions } from "./producer.js";
 import { redrive, type RedriveOptions, type RedriveResult } from "./redrive.js";
 import { Scheduler, type ScheduledMessage } from "./schedule.js";
@@ -77,6 +78,7 @@ export class Client {
   readonly #scheduler: Scheduler;
 
   constructor(options: ClientOptions) {
+    checkFields(options, clientOptions);
     this.#connection = new Connection(options);
     this.admin = this.#connection.admin;
     this.auth = createClient(AuthService, this.#connection.retrying);
@@ -92,6 +94,7 @@ export class Client {
 
   /** Opens a batching, idempotent producer for an existing topic. */
   producer(topic: string, options: ProducerOptions = {}): Promise<Producer> {
+    checkFields(options, producerOptions);
     return Producer.open(this.#connection, topic, options);
   }
 
@@ -109,6 +112,7 @@ export class Client {
     messages: ScheduledMessage | ScheduledMessage[],
     options: { signal?: AbortSignal } = {},
   ): Promise<string[]> {
+    checkSignalOnly("schedule", options);
     return this.#scheduler.schedule(topic, Array.isArray(messages) ? messages : [messages], options.signal);
   }
 
@@ -146,10 +150,12 @@ export class Client {
   /** Dead-letters one unacknowledged message, whatever its attempts. It can resolve before the dead letter is stored. */
   async skip(
     subscription: string,
-    { partition, offset }: { partition: number; offset: bigint },
+    message: { partition: number; offset: bigint },
     options: SkipOptions = {},
   ): Promise<SkipMessageResponse> {
     checkFields(options, { owner: "skip", fields: ["discard", "signal"] });
+    checkPosition("message", message);
+    const { partition, offset } = message;
     const { discard, signal } = options;
     return this.#delivery.skipMessage({ subscription, partition, offset, discard }, { signal });
   }

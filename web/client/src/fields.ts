@@ -31,6 +31,10 @@ const synonyms: [names: RegExp, ...fields: string[]][] = [
   [/^(to|totopic|target|destination)$/, "to", "toTopic"],
   [/^onlyfailed(subscription)?$/, "onlyFailed", "onlyFailedSubscription"],
   [/^(partition|offset)$/, "message"],
+  [/^(ordering|partition)key$/, "key"],
+  [/^(headers|messageattributes)$/, "attributes"],
+  [/^(last|form|start)$/, "from"],
+  [/^abortsignal$/, "signal"],
 ];
 
 const maxWarned = 1000;
@@ -43,22 +47,28 @@ export interface Shape {
   fields: readonly string[];
   /** Maps the cases of a oneof to the field that holds them. */
   cases?: ReadonlyMap<string, string>;
-  /** The call changes nothing, so a near miss only gets a warning. */
-  isReadOnly?: boolean;
+  /** A near miss stores nothing wrong, so it only gets a warning. */
+  warnsOnly?: boolean;
 }
 
 export function checkFields(value: object, shape: Shape): void {
+  // A method that is used as a listener gets an event or a signal's name in place of its options.
+  if (typeof value !== "object") return;
   const given = value as Record<string, unknown>;
   const unknown = Object.keys(given).filter(
     // Generated messages have $typeName and $unknown.
     (name) => !shape.fields.includes(name) && !name.startsWith("$") && given[name] !== undefined,
   );
-  if (!shape.isReadOnly) for (const name of unknown) refuseNearMiss(name, given, shape);
+  if (!shape.warnsOnly) for (const name of unknown) refuseNearMiss(name, given, shape);
 
   const unreported = unknown.filter((name) => !warned.has(`${shape.owner}.${name}`));
   if (unreported.length === 0 || warned.size >= maxWarned) return;
   for (const name of unreported) warned.add(`${shape.owner}.${name}`);
-  console.warn(`tapedeck: ${shape.owner} ignores unknown fields: ${unreported.join(", ")}`);
+  const described = unreported.map((name) => {
+    const meant = meantField(name, shape);
+    return meant && given[meant] === undefined ? `${name} (use ${meant})` : name;
+  });
+  console.warn(`tapedeck: ${shape.owner} ignores unknown fields: ${described.join(", ")}`);
 }
 
 function refuseNearMiss(name: string, given: Record<string, unknown>, shape: Shape): void {

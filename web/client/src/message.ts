@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { timestampDate, timestampFromDate, type Timestamp } from "@bufbuild/protobuf/wkt";
 import { MessageSchema, type FetchedMessage, type Message as WireMessage, type PulledMessage } from "./api.js";
 import { invalid } from "./errors.js";
+import { checkFields } from "./fields.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -84,6 +85,9 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): { wir
     const unknown = Object.keys(message).find((name) => !messageFields.includes(name));
     if (unknown) throw invalid("payload", `is missing, and "${unknown}" is not a field; use { payload } or { json }`);
   }
+  checkFields(message, { owner: "a message", fields: messageFields });
+  // The copy of a Map or of Headers would be empty.
+  if (typeof message.attributes?.["entries"] === "function") throw invalid("attributes", "must be a plain object");
   const key = toBytes("key", message.key);
   const payload = toBytes("payload", message.json === undefined ? message.payload : JSON.stringify(message.json));
   const attributes = { ...message.attributes };

@@ -6,6 +6,7 @@ import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js"
 import { partitionFor } from "./hash.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
+import { checkSignalOnly } from "./options.js";
 import { onAbort } from "./signal.js";
 
 export interface ProducerOptions {
@@ -173,7 +174,9 @@ export class Producer {
    * Sends lingering messages, and waits until every earlier `publish` has its result. Errors are reported by
    * `publish`, not here. If the signal aborts first, it rejects and the messages stay pending.
    */
-  async flush({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+  async flush(options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkSignalOnly("Producer.flush", options);
+    const { signal } = options;
     const flush = { last: this.#accepted, remaining: this.#pendingMessages };
     this.#flushes.add(flush);
     this.#lingering.notify();
@@ -183,7 +186,9 @@ export class Producer {
   }
 
   /** Refuses new messages and flushes the pending ones. If the signal aborts first, they and `close` reject. */
-  async close({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+  async close(options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkSignalOnly("Producer.close", options);
+    const { signal } = options;
     this.#closed = true;
     try {
       await this.flush({ signal });

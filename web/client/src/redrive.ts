@@ -1,6 +1,7 @@
 import type { RedriveResponse } from "./api.js";
 import type { Connection } from "./connection.js";
 import { checkFields } from "./fields.js";
+import { checkPosition } from "./options.js";
 
 export interface RedriveOptions {
   /** Delivers each message only to the subscription in which it failed. */
@@ -27,6 +28,7 @@ export async function redrive(
 ): Promise<RedriveResult> {
   checkFields(options, { owner: "redrive", fields: ["onlyFailed", "to", "message", "onProgress", "signal"] });
   const { onlyFailed, to, message, onProgress, signal } = options;
+  if (message) checkPosition("message", message);
   const result = { redriven: 0, skipped: 0 };
   const parts = message
     ? [{ partition: message.partition, offset: message.offset }]

@@ -1,4 +1,4 @@
-import type { DescField, DescMessage, DescMethod, DescOneof } from "@bufbuild/protobuf";
+import { ScalarType, type DescField, type DescMessage, type DescMethod, type DescOneof } from "@bufbuild/protobuf";
 import { invalid } from "./errors.js";
 import { checkFields, type Shape } from "./fields.js";
 
@@ -27,7 +27,7 @@ function shapeOf(schema: DescMessage): Shape {
 }
 
 function checkMessage(schema: DescMessage, message: object, isReadOnly: boolean): void {
-  checkFields(message, { ...shapeOf(schema), isReadOnly });
+  checkFields(message, { ...shapeOf(schema), warnsOnly: isReadOnly });
   for (const member of schema.members) {
     const value = (message as Record<string, unknown>)[member.localName];
     if (value === undefined || value === null) continue;
@@ -52,7 +52,12 @@ function checkOneof(oneof: DescOneof, choice: { case?: unknown; value?: unknown 
   checkValue(field, choice.value, isReadOnly);
 }
 
-function checkValue({ localName, message: schema }: DescField, value: unknown, isReadOnly: boolean): void {
+function checkValue(field: DescField, value: unknown, isReadOnly: boolean): void {
+  const { localName, message: schema } = field;
+  // The encoding would take "false" for true.
+  if (field.scalar === ScalarType.BOOL && value === "false") throw invalid(localName, "must be a boolean");
+  if (field.enum && typeof value === "string" && Number.isNaN(Number(value)))
+    throw invalid(localName, `must be a value of the enum ${field.enum.name}, not a string`);
   if (!schema || value === undefined || value === null) return;
   const form = forms[schema.typeName];
   // A duration such as { minutes: 5 } would count as 0.

@@ -40,6 +40,11 @@ function encodeTarget(target: SeekTarget): MessageInitShape<typeof SeekRequestSc
   if (target instanceof Date) return { case: "time", value: toTimestamp("target", target) };
   if (typeof target !== "object")
     throw invalid("target", 'use "earliest", "latest", a Date, { eventTime }, { snapshot } or { offsets }');
+  if ("partitions" in target || "partition" in target)
+    throw invalid("target", "cannot select partitions; pass { partitions } as the next argument");
+  checkFields(target, { owner: "seek's target", fields: ["eventTime", "snapshot", "offsets"] });
+  if ("offsets" in target && Array.isArray(target.offsets))
+    for (const entry of target.offsets) checkFields(entry, { owner: "offsets", fields: ["partition", "offset"] });
   if ("eventTime" in target) return { case: "eventTime", value: toTimestamp("eventTime", target.eventTime) };
   return "snapshot" in target ? { case: "snapshot", value: target.snapshot } : { case: "offsets", value: target };
 }

@@ -6,9 +6,11 @@ import { Calls, type Call } from "./calls.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
+import { checkFields } from "./fields.js";
 import type { Lease } from "./leases.js";
 import { Member, type MemberOptions } from "./member.js";
 import { Message } from "./message.js";
+import { batchOptions, checkSignalOnly, closeOptions, nackOptions, runOptions, subscriberOptions } from "./options.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
 import { onAbort } from "./signal.js";
 import { Turns } from "./turns.js";
@@ -58,9 +60,10 @@ export class Delivery extends Message {
    * comes again, or a seek or another member has passed it. With key ordering, `LEASE_ENDED` means that it may come
    * again. After a timeout or an abort, the ack may still take effect, and the call can be repeated.
    */
-  ackAndWait({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+  ackAndWait(options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkSignalOnly("ackAndWait", options);
     this.ack();
-    return this.#calls.waitForAck(this.#call, signal);
+    return this.#calls.waitForAck(this.#call, options.signal);
   }
 
   /**
@@ -68,7 +71,9 @@ export class Delivery extends Message {
    * subscription keeps an order, the later unacknowledged messages of the partition or key are redelivered too.
    * If this was the last attempt, the dead letter carries up to 1,024 bytes of the error's message.
    */
-  nack({ delayMs, error }: { delayMs?: number; error?: unknown } = {}): void {
+  nack(options: { delayMs?: number; error?: unknown } = {}): void {
+    checkFields(options, nackOptions);
+    const { delayMs, error } = options;
     if (delayMs !== undefined) integer("delayMs", delayMs, 0, 3_600_000);
     this.#calls.nack(this.#call, { delayMs, error: errorText(error), reject: false });
   }
@@ -118,6 +123,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
   #overdue: TapedeckError | undefined;
 
   constructor(connection: Connection, subscription: string, options: SubscriberOptions) {
+    checkFields(options, subscriberOptions);
     this.#connection = connection;
     this.#options = options;
     this.#member = new Member(connection, subscription, options);
@@ -164,10 +170,9 @@ export class Subscriber implements AsyncIterable<Delivery> {
    * Calls the handler for each message until the subscriber is closed. A message is acked if the handler
    * returns and nacked if it throws. Messages that the subscription keeps in order never run concurrently.
    */
-  async run(
-    handler: (message: Delivery) => unknown,
-    { concurrency = 1 }: { concurrency?: number } = {},
-  ): Promise<void> {
+  async run(handler: (message: Delivery) => unknown, options: { concurrency?: number } = {}): Promise<void> {
+    checkFields(options, runOptions);
+    const { concurrency = 1 } = options;
     await this.#dispatch(integer("concurrency", concurrency), false, () => {
       const call = this.#startCall();
       if (!call) return Infinity;
@@ -188,8 +193,10 @@ export class Subscriber implements AsyncIterable<Delivery> {
    */
   async runBatch(
     handler: (messages: Delivery[], signal: AbortSignal) => unknown,
-    { batchSize, waitMs = 0, concurrency = 1 }: BatchOptions,
+    options: BatchOptions,
   ): Promise<void> {
+    checkFields(options, batchOptions);
+    const { batchSize, waitMs = 0, concurrency = 1 } = options;
     const batching = new Batching(this.#member, {
       batchSize: integer("batchSize", batchSize),
       waitMs: integer("waitMs", waitMs, 0),
@@ -255,7 +262,9 @@ export class Subscriber implements AsyncIterable<Delivery> {
    * it aborts the messages' signals and rejects. The subscriber then leaves without waiting for the handlers, and
    * their messages use no attempt.
    */
-  close({ timeoutMs }: { timeoutMs?: number } = {}): Promise<void> {
+  close(options: { timeoutMs?: number } = {}): Promise<void> {
+    checkFields(options, closeOptions);
+    const { timeoutMs } = options;
     if (timeoutMs !== undefined) return this.#closeWithin(timeoutMs);
     return (this.#closing ??= this.#close(false));
   }

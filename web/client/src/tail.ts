@@ -5,7 +5,9 @@ import type { TailEnd, TailRequestSchema, TailResponse } from "./api.js";
 import { backoffMs, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
+import { checkFields } from "./fields.js";
 import { Message, toTimestamp } from "./message.js";
+import { tailOptions } from "./options.js";
 import { onAbort } from "./signal.js";
 import { onDataKey } from "./stream.js";
 import { lacksProcedure } from "./version.js";
@@ -17,6 +19,8 @@ export type TailPosition = { partition: number; offset: bigint } | { partition: 
 export interface TailCursor {
   /** If set, reading fails with NotFound once the topic has been deleted and created again. */
   topicId?: bigint;
+  /** If set, reading fails with NotFound in another cluster, where a topic can have the same ID. */
+  clusterId?: bigint;
   positions: TailPosition[];
   /** If set, reading starts this many messages before the positions. The search for them was not over. */
   last?: number;
@@ -57,6 +61,7 @@ export class Tail implements AsyncIterable<Message> {
   readonly #options: TailOptions;
   readonly #positions = new Map<number, TailPosition>();
   #topicId = 0n;
+  #clusterId = 0n;
   #last = 0;
   #ends: TailEnd[] = [];
   #hasCaughtUp = false;
@@ -70,6 +75,7 @@ export class Tail implements AsyncIterable<Message> {
   }
 
   static async open(connection: Connection, topic: string, options: TailOptions): Promise<Tail> {
+    checkFields(options, tailOptions);
     const { from = "latest", signal, maxMessages, maxBytes } = options;
     if (maxMessages !== undefined) integer("maxMessages", maxMessages);
     if (maxBytes !== undefined) integer("maxBytes", maxBytes);
@@ -80,6 +86,7 @@ export class Tail implements AsyncIterable<Message> {
         try {
           for await (const first of tail.#responses(start, timeoutMs)) {
             tail.#topicId = first.topicId;
+            tail.#clusterId = first.clusterId;
             return tail.#takePositions(first);
           }
         } catch (error) {
@@ -94,7 +101,7 @@ export class Tail implements AsyncIterable<Message> {
 
   /** The place after the last message that the iteration has yielded. As `from`, it leaves no gap and no repeat. */
   get cursor(): TailCursor {
-    const cursor = { topicId: this.#topicId, positions: [...this.#positions.values()] };
+    const cursor = { topicId: this.#topicId, clusterId: this.#clusterId, positions: [...this.#positions.values()] };
     return this.#last > 0 ? { ...cursor, last: this.#last } : cursor;
   }
 
@@ -263,10 +270,10 @@ function explain(error: TapedeckError): TapedeckError {
 function encodeStart(from: NonNullable<TailOptions["from"]>): Request["start"] {
   if (from === "earliest" || from === "latest") return { case: from, value: {} };
   if (from instanceof Date) return { case: "time", value: toTimestamp("from", from) };
-  const { topicId, positions: given, last } = (from ?? {}) as Partial<TailCursor>;
+  const { topicId, clusterId, positions: given, last } = (from ?? {}) as Partial<TailCursor>;
   if (last !== undefined) integer("last", last, 0);
   if (last !== undefined && given === undefined) return { case: "last", value: last };
   if (!Array.isArray(given)) throw invalid("from", 'use "earliest", "latest", a Date, { last } or { positions }');
   const positions = given.map((p) => ("time" in p ? { partition: p.partition, time: toTimestamp("from", p.time) } : p));
-  return { case: "cursor", value: { topicId, positions, last } };
+  return { case: "cursor", value: { topicId, clusterId, positions, last } };
 }

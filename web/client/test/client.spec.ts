@@ -430,12 +430,15 @@ test("values that JavaScript callers get wrong are named", async () => {
 });
 
 test("a near miss of a field fails a change, and other unknown fields get one warning", async () => {
-  const { topic, subscription } = await setUp();
+  const { topic, subscription, producer, stored } = await setUp();
   const { admin } = client;
   const create = (fields: object) => admin.createSubscription({ topic, name: "typo", ...fields });
   const update = (fields: object) => admin.updateSubscription({ subscription, ...fields });
   const createTopic = (fields: object) => admin.createTopic({ name: "typo", ...fields });
   const seek = (options: object) => client.seek(subscription, "latest", options);
+  const seekTo = (target: object) => client.seek(subscription, target as never);
+  const publish = (fields: object) => producer.publish({ payload: "x", ...fields });
+  const redrive = (options: object) => client.redrive(topic, options);
   const cases: [(fields: object) => Promise<unknown>, object, RegExp][] = [
     [create, { maxAttempts: 5 }, /^maxAttempts is not a field of CreateSubscriptionRequest; use maxDeliveryAttempts$/],
     [create, { dead_letter_topic: "dead" }, /use deadLetterTopic$/],
@@ -451,7 +454,19 @@ test("a near miss of a field fails a change, and other unknown fields get one wa
     [(fields) => client.auth.createToken({ principal: "a", ...fields }), { expiresIn: 60 }, /use ttl$/],
     [seek, { partition: 0 }, /use partitions$/],
     [seek, { dryRun: true }, /always takes effect$/],
-    [(options) => client.redrive(topic, options), { toTopic: "other" }, /use to$/],
+    [seekTo, { offsets: [{ partiton: 1, offset: 3n }] }, /use partition$/],
+    [seekTo, { offsets: [{ partition: 0, offset: 0n }], dryRun: true }, /always takes effect$/],
+    [seekTo, { eventTime: new Date(), partitions: [0] }, /as the next argument$/],
+    [update, { circuitBreaker: "false" }, /must be a boolean$/],
+    [create, { mode: "shared" }, /^mode must be a value of the enum/],
+    [publish, { orderingKey: "ada" }, /use key$/],
+    [publish, { headers: { id: "1" } }, /use attributes$/],
+    [publish, { attributes: new Map([["id", "1"]]) }, /must be a plain object$/],
+    [(fields) => client.schedule(topic, { payload: "x", delayMs: 0, ...fields }), { Key: "ada" }, /use key$/],
+    [redrive, { toTopic: "other" }, /use to$/],
+    [redrive, { message: { partition: 0, ofset: 1n } }, /use offset$/],
+    [redrive, { message: "0/1" }, /^message must be \{ partition, offset \}$/],
+    [(message) => client.skip(subscription, message as never), { partition: 0 }, /^message must be/],
     [(options) => client.pause(subscription, options), { duration: 1000 }, /use durationMs$/],
   ];
   for (const [call, fields, message] of cases)
@@ -460,6 +475,7 @@ test("a near miss of a field fails a change, and other unknown fields get one wa
       message: expect.stringMatching(message),
     });
   expect((await admin.listSubscriptions({ topic })).subscriptions).toHaveLength(1);
+  expect(await stored()).toEqual([]);
 
   const warnings: string[] = [];
   const { warn } = console;
@@ -469,10 +485,29 @@ test("a near miss of a field fails a change, and other unknown fields get one wa
     // Programs copy a response into a request.
     await create({ ...(await admin.getSubscription({ subscription })), name: "copy" });
     await createTopic({ ...(await admin.getTopic({ topic })), name: `${topic}-copy`, partitions: 1 });
+
+    connect({ tokn: "secret" } as never);
+    await (await client.producer(topic, { linger: 5 } as never)).close();
+    await client.tail(topic, { last: 2 } as never);
+    for (let i = 0; i < 2; i++) await publish({ deliverAt: new Date() });
+    const subscriber = client.subscribe(subscription, { maxExtension: 300 } as never);
+    const handle = (message: Delivery) => {
+      message.nack({ delay: 60_000 } as never);
+      void subscriber.close("SIGINT" as never);
+    };
+    await subscriber.run(handle, { concurency: 2 } as never);
   } finally {
     console.warn = warn;
   }
-  expect(warnings).toHaveLength(3);
+  expect(warnings.slice(3).map((text) => text.replace(/^tapedeck: (.*) ignores unknown fields/, "$1"))).toEqual([
+    "Client: tokn",
+    "producer: linger (use lingerMs)",
+    "tail: last (use from)",
+    "a message: deliverAt",
+    "subscribe: maxExtension (use maxExtensionMs)",
+    "run: concurency (use concurrency)",
+    "nack: delay (use delayMs)",
+  ]);
   expect(warnings[0]).toBe("tapedeck: UpdateSubscriptionRequest ignores unknown fields: team, maxInflight");
 });
 

@@ -44,6 +44,10 @@ test("a tail starts, filters, resumes, and refuses a topic that was created agai
   stop.abort();
   expect(await idle).toEqual([]);
   await expect(client.tail(topic, { filter: "attributes." })).rejects.toMatchObject({ field: "filter" });
+  expect(tail.cursor.clusterId).toBeGreaterThan(0n);
+  await expect(client.tail(topic, { from: { ...tail.cursor, clusterId: 1n } })).rejects.toMatchObject({
+    code: Code.NotFound,
+  });
 
   await client.admin.deleteTopic({ topic });
   await client.admin.createTopic({ name: topic, partitions: 1 });

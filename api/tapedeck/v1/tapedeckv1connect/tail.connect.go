@@ -46,9 +46,9 @@ type TailServiceClient interface {
 	// stream. It needs the consume permission on the topic. The first response has no messages, and
 	// a position for every partition. An idle stream gets a response every 5 seconds.
 	//
-	// To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
-	// position of each partition, and send them as the cursor of a new stream to any node. Do so if
-	// the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
+	// To resume without a gap or repeat, keep topic_id, cluster_id, the latest value of last and the
+	// latest position of each partition, and send them as the cursor of a new stream to any node. Do
+	// so if the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
 	Tail(context.Context, *v1.TailRequest) (TailServiceTailClientStream, error)
 }
 
@@ -84,9 +84,9 @@ type TailServiceHandler interface {
 	// stream. It needs the consume permission on the topic. The first response has no messages, and
 	// a position for every partition. An idle stream gets a response every 5 seconds.
 	//
-	// To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
-	// position of each partition, and send them as the cursor of a new stream to any node. Do so if
-	// the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
+	// To resume without a gap or repeat, keep topic_id, cluster_id, the latest value of last and the
+	// latest position of each partition, and send them as the cursor of a new stream to any node. Do
+	// so if the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
 	Tail(context.Context, *v1.TailRequest, TailServiceTailServerStream) error
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -16,6 +17,7 @@ import (
 	"github.com/tapedeck/tapedeck/internal/tail"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // tailService serves TailService.
@@ -39,8 +41,27 @@ func (s tailService) Tail(
 	if _, failure := s.Guard.Ask(ctx, check, 0); failure != nil {
 		return s.WireError(failure)
 	}
-	stream := &tailStream{Dispatcher: s.Dispatcher, reader: reader, out: out, outcomes: make(chan tailOutcome)}
+	clusterID, failure := s.checkCluster(ctx, req.GetCursor())
+	if failure != nil {
+		return s.WireError(failure)
+	}
+	stream := &tailStream{Dispatcher: s.Dispatcher, clusterID: clusterID, reader: reader, out: out,
+		outcomes: make(chan tailOutcome)}
 	return stream.run(ctx)
+}
+
+// checkCluster returns this cluster's ID, or an error if the cursor was saved in another cluster.
+func (s tailService) checkCluster(ctx context.Context, cursor *tapedeckv1.TailCursor) (uint64, *model.Error) {
+	id, err := strconv.ParseUint(s.Engine.ClusterID(ctx), 16, 64)
+	if err != nil {
+		return 0, model.Reasoned(model.Unavailable, model.ReasonNoLeader, engine.DefaultRetry,
+			"node %s has not joined a cluster yet", s.Engine.ID())
+	}
+	if saved := cursor.GetClusterId(); saved != 0 && saved != id {
+		return 0, model.Errorf(model.NotFound, "the cursor is for a topic of cluster %s, but this is cluster %s",
+			model.FormatClusterID(saved), model.FormatClusterID(id))
+	}
+	return id, nil
 }
 
 func toTailConfig(req *tapedeckv1.TailRequest) (cfg tail.Config, err *model.Error) {

@@ -22,10 +22,11 @@ const tailReadPatience = 5 * time.Second
 // therefore starts no calls while the client does not read.
 type tailStream struct {
 	*Dispatcher
-	reader   *tail.Reader
-	out      tapedeckv1connect.TailServiceTailServerStream
-	outcomes chan tailOutcome // unbuffered
-	began    time.Time
+	clusterID uint64
+	reader    *tail.Reader
+	out       tapedeckv1connect.TailServiceTailServerStream
+	outcomes  chan tailOutcome // unbuffered
+	began     time.Time
 
 	calls      sync.WaitGroup
 	cancelPoll context.CancelFunc // of the latest poll
@@ -125,6 +126,7 @@ func (s *tailStream) send(ctx context.Context, update *tail.Update) error {
 	if failure != nil {
 		return s.WireError(failure)
 	}
+	response.ClusterId = s.clusterID
 	s.releaseMemory() // Send charges the response
 	return s.out.Send(response)
 }

@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/tail.proto.
  */
 export const file_tapedeck_v1_tail: GenFile = /*@__PURE__*/
-  fileDesc("ChZ0YXBlZGVjay92MS90YWlsLnByb3RvEgt0YXBlZGVjay52MSLuAgoLVGFpbFJlcXVlc3QSDQoFdG9waWMYASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEikKBmN1cnNvchgFIAEoCzIXLnRhcGVkZWNrLnYxLlRhaWxDdXJzb3JIABIOCgRsYXN0GAkgASgNSAASDgoGZmlsdGVyGAYgASgJEhQKDG1heF9tZXNzYWdlcxgHIAEoDRIRCgltYXhfYnl0ZXMYCCABKA0SGAoQcmVwb3J0X2NhdWdodF91cBgKIAEoCBITCgtzdG9wX2F0X2VuZBgLIAEoCBIiCgRlbmRzGAwgAygLMhQudGFwZWRlY2sudjEuVGFpbEVuZEIHCgVzdGFydCJaCgpUYWlsQ3Vyc29yEhAKCHRvcGljX2lkGAEgASgEEiwKCXBvc2l0aW9ucxgCIAMoCzIZLnRhcGVkZWNrLnYxLlRhaWxQb3NpdGlvbhIMCgRsYXN0GAMgASgNIiwKB1RhaWxFbmQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBCJbCgxUYWlsUG9zaXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIoCgR0aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKpAgoMVGFpbFJlc3BvbnNlEhAKCHRvcGljX2lkGAEgASgEEi0KCG1lc3NhZ2VzGAIgAygLMhsudGFwZWRlY2sudjEuRmV0Y2hlZE1lc3NhZ2USKgoHc2tpcHBlZBgDIAMoCzIZLnRhcGVkZWNrLnYxLlNraXBwZWRSYW5nZRIsCglwb3NpdGlvbnMYBCADKAsyGS50YXBlZGVjay52MS5UYWlsUG9zaXRpb24SIwoHd2FybmluZxgFIAEoCzISLmdvb2dsZS5ycGMuU3RhdHVzEhQKDHN1cHBvcnRzX2VuZBgGIAEoCBIMCgRsYXN0GAcgASgNEiIKBGVuZHMYCCADKAsyFC50YXBlZGVjay52MS5UYWlsRW5kEhEKCWNhdWdodF91cBgJIAEoCDJMCgtUYWlsU2VydmljZRI9CgRUYWlsEhgudGFwZWRlY2sudjEuVGFpbFJlcXVlc3QaGS50YXBlZGVjay52MS5UYWlsUmVzcG9uc2UwAUI5WjdnaXRodWIuY29tL3RhcGVkZWNrL3RhcGVkZWNrL2FwaS90YXBlZGVjay92MTt0YXBlZGVja3YxYgZwcm90bzM", [file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_pubsub]);
+  fileDesc("ChZ0YXBlZGVjay92MS90YWlsLnByb3RvEgt0YXBlZGVjay52MSLuAgoLVGFpbFJlcXVlc3QSDQoFdG9waWMYASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEikKBmN1cnNvchgFIAEoCzIXLnRhcGVkZWNrLnYxLlRhaWxDdXJzb3JIABIOCgRsYXN0GAkgASgNSAASDgoGZmlsdGVyGAYgASgJEhQKDG1heF9tZXNzYWdlcxgHIAEoDRIRCgltYXhfYnl0ZXMYCCABKA0SGAoQcmVwb3J0X2NhdWdodF91cBgKIAEoCBITCgtzdG9wX2F0X2VuZBgLIAEoCBIiCgRlbmRzGAwgAygLMhQudGFwZWRlY2sudjEuVGFpbEVuZEIHCgVzdGFydCJuCgpUYWlsQ3Vyc29yEhAKCHRvcGljX2lkGAEgASgEEiwKCXBvc2l0aW9ucxgCIAMoCzIZLnRhcGVkZWNrLnYxLlRhaWxQb3NpdGlvbhIMCgRsYXN0GAMgASgNEhIKCmNsdXN0ZXJfaWQYBCABKAYiLAoHVGFpbEVuZBIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEIlsKDFRhaWxQb3NpdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEigKBHRpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIr0CCgxUYWlsUmVzcG9uc2USEAoIdG9waWNfaWQYASABKAQSLQoIbWVzc2FnZXMYAiADKAsyGy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZRIqCgdza2lwcGVkGAMgAygLMhkudGFwZWRlY2sudjEuU2tpcHBlZFJhbmdlEiwKCXBvc2l0aW9ucxgEIAMoCzIZLnRhcGVkZWNrLnYxLlRhaWxQb3NpdGlvbhIjCgd3YXJuaW5nGAUgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMSFAoMc3VwcG9ydHNfZW5kGAYgASgIEgwKBGxhc3QYByABKA0SIgoEZW5kcxgIIAMoCzIULnRhcGVkZWNrLnYxLlRhaWxFbmQSEQoJY2F1Z2h0X3VwGAkgASgIEhIKCmNsdXN0ZXJfaWQYCiABKAYyTAoLVGFpbFNlcnZpY2USPQoEVGFpbBIYLnRhcGVkZWNrLnYxLlRhaWxSZXF1ZXN0GhkudGFwZWRlY2sudjEuVGFpbFJlc3BvbnNlMAFCOVo3Z2l0aHViLmNvbS90YXBlZGVjay90YXBlZGVjay9hcGkvdGFwZWRlY2svdjE7dGFwZWRlY2t2MWIGcHJvdG8z", [file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_pubsub]);
 
 /**
  * @generated from message tapedeck.v1.TailRequest
@@ -150,6 +150,14 @@ export type TailCursor = Message<"tapedeck.v1.TailCursor"> & {
    * @generated from field: uint32 last = 3;
    */
   last: number;
+
+  /**
+   * If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID. Nodes
+   * before release 0.6.0 ignore it.
+   *
+   * @generated from field: fixed64 cluster_id = 4;
+   */
+  clusterId: bigint;
 };
 
 /**
@@ -283,6 +291,13 @@ export type TailResponse = Message<"tapedeck.v1.TailResponse"> & {
    * @generated from field: bool caught_up = 9;
    */
   caughtUp: boolean;
+
+  /**
+   * The cluster's ID, for TailCursor. Nodes set it from release 0.6.0 on.
+   *
+   * @generated from field: fixed64 cluster_id = 10;
+   */
+  clusterId: bigint;
 };
 
 /**
@@ -303,9 +318,9 @@ export const TailService: GenService<{
    * stream. It needs the consume permission on the topic. The first response has no messages, and
    * a position for every partition. An idle stream gets a response every 5 seconds.
    *
-   * To resume without a gap or repeat, keep topic_id, the latest value of last and the latest
-   * position of each partition, and send them as the cursor of a new stream to any node. Do so if
-   * the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
+   * To resume without a gap or repeat, keep topic_id, cluster_id, the latest value of last and the
+   * latest position of each partition, and send them as the cursor of a new stream to any node. Do
+   * so if the connection breaks, and after UNAVAILABLE or RESOURCE_EXHAUSTED.
    *
    * @generated from rpc tapedeck.v1.TailService.Tail
    */

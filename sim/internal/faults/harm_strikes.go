@@ -169,7 +169,7 @@ func watchMending(n *world.Node, folder *simdisk.Disk) {
 		switch {
 		case !n.Harm.Damaged || n.Harm.Retired || n.Disk != folder:
 			return // rebuilt, or gone
-		case n.Up && n.Host.Shard().Load().DamagedRanges == 0 && unsound(n, nil) == "":
+		case n.Up && n.Host.Shard().Load().DamagedRanges == 0 && !hasPlaceholder(n) && unsound(n, nil) == "":
 			n.Harm.Damaged = false
 			n.World.Fault(n.ID, world.KindNotice, "corruption repaired")
 			if n.Host.Shard().Load().Repaired > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/placeholder"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -149,4 +150,20 @@ func isRecognizable(n *world.Node, file string, own, other batch.View) bool {
 	}
 	holder, ok := r.Machine().(world.Holder)
 	return ok && holder.LocalStart() == own.Base() && own.AppendTime() != other.AppendTime()
+}
+
+// hasPlaceholder reports whether a running node has lost a batch that it has not applied yet. Its repair begins only
+// then, so no damaged range shows it.
+func hasPlaceholder(n *world.Node) bool {
+	shard := n.Host.Shard()
+	for _, id := range shard.Replicas() {
+		r := shard.Replica(id)
+		view := r.View()
+		for i := view.Applied + 1; i <= view.Last; i++ {
+			if _, data, ok := r.Entry(i); ok && placeholder.Is(data) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -118,17 +118,24 @@ func (r *compactionRun) watchTombstones() {
 	var compacted model.Offset
 	var look func()
 	look = func() {
+		var last uint64
+		hasLeader := false
 		for _, n := range w.Nodes {
 			if !n.Up || n.Host.Shard().Replica(group) == nil {
 				continue
 			}
-			if v := n.Host.Shard().Replica(group).View(); v.Applied > applied {
+			v := n.Host.Shard().Replica(group).View()
+			last = max(last, v.Last)
+			hasLeader = hasLeader || v.Leading
+			if v.Applied > applied {
 				log := v.Machine.(*partition.Machine)
 				applied, compacted = v.Applied, max(compacted, log.CompactedEnd())
 				r.checkTombstones(log)
 			}
 		}
-		for o := compacted; o < r.end(); o++ {
+		// The retention counts from the proposal of a step: "A failover during the compaction shortens that time".
+		mayHaveStepPending := !hasLeader || last > applied
+		for o := compacted; o < r.end() && !mayHaveStepPending; o++ {
 			r.written[o].uncompacted = w.Loop.Now
 		}
 		w.Loop.After(watchInterval, look)

@@ -12,8 +12,8 @@ import (
 //	after the ack    the process may have been at work on it, unless it had gone on to ack other messages
 //	after a publish  the process may not have learned the outcome. That explains another publish
 //
-// The cluster does not see the application's effects. So each cause states the symptom that it explains, and a story
-// that fits two causes of one symptom names neither.
+// The cluster does not see the application's effects. So each cause states the symptom and the reader that it explains,
+// and a story that fits two causes of one symptom names neither.
 
 // firstDeath returns the end of the process that a host ran at a time.
 func firstDeath(events []event, host string, since time.Duration) *event {
@@ -45,7 +45,7 @@ func (s *story) explain(events []event, ackTimes map[string][]time.Duration) {
 	for _, last := range s.held {
 		s.explainDeliveries(last, events, ackTimes[last.host])
 		if last.count > 1 {
-			s.addCause("if its work was repeated: %s got it %d times, and the handler is not idempotent",
+			s.addCause("if its work was repeated in %s: the handler got it %d times, and is not idempotent",
 				last.reader, last.count)
 		}
 	}
@@ -92,16 +92,19 @@ func (s *story) explainDeliveries(last *delivery, events []event, ackTimes []tim
 	switch {
 	case mayHaveDiedAtWork && !mayHaveBegunBefore:
 		s.cite(death)
-		s.addCause("if its work is missing: %s acknowledged or committed it before the work was done, and then died, "+
-			"so it was not delivered again", last.host)
+		s.addCause("if its work is missing in %s: %s acknowledged or committed it before the work was done, "+
+			"and then died", last.reader, last.host)
 	case mayHaveDiedAtWork:
 		// The handler may as well have skipped the redelivery, and a later death then has no part in the story.
 		if diedDuringAck := death.at <= last.firstAck.end+killLatency; diedDuringAck {
 			s.cite(death)
 		}
+	case death != nil && death.at <= last.firstAck.end+afterAck:
+		// A handler that acks early and works in the background goes on to other messages, and loses this one too.
 	case interrupted != nil:
-		s.addCause("if its work is missing: %s died while it held the message, and the redelivery was acknowledged "+
-			"without the work, as when a handler records a message as seen before it does the work", interrupted.host)
+		s.addCause("if its work is missing in %s: %s died while it held the message, and the redelivery was "+
+			"acknowledged without the work; check whether the handler records a message as seen before it does the work",
+			last.reader, interrupted.host)
 	}
 }
 

@@ -28,13 +28,15 @@ func TestStoryCitesOnlyTheKillsOfItsMessage(t *testing.T) {
 	const early, seen = "before the work was done", "records a message as seen"
 	for name, test := range map[string]struct {
 		killsAtWork, acksAnother bool
+		killsAfter               time.Duration
 		wantKills                int
 		wantCause                string
 	}{
-		"skipped redelivery":                     {true, true, 1, seen},
-		"skipped redelivery, or early ack":       {true, false, 1, ""},
-		"early ack":                              {false, false, 1, early},
-		"the worker has gone on to another item": {false, true, 0, ""},
+		"skipped redelivery":                     {true, true, 2 * afterAck, 1, seen},
+		"skipped redelivery, or early ack":       {true, false, time.Second, 1, ""},
+		"skipped redelivery, or background work": {true, true, time.Second, 1, ""},
+		"early ack":                              {false, false, time.Second, 1, early},
+		"the worker has gone on to another item": {false, true, time.Second, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := replayFaults(t, "", Options{Nodes: 1}, func(c *Cluster) {
@@ -57,13 +59,13 @@ func TestStoryCitesOnlyTheKillsOfItsMessage(t *testing.T) {
 					c.Publish("t", "", "desk")
 					c.AwaitAcked("t/s")
 				}
-				time.Sleep(time.Second)
+				time.Sleep(test.killsAfter)
 				killApp(c)
 				time.Sleep(time.Second)
 				c.Explain("t", "", "lamp")
 			})
 			story := c.tell(c.explained[0])
-			hasCause := strings.Contains(story, "if its work is missing")
+			hasCause := strings.Contains(story, "if its work is missing in t/s")
 			if strings.Count(story, "is killed") != test.wantKills || hasCause != (test.wantCause != "") ||
 				!strings.Contains(story, test.wantCause) {
 				t.Errorf("want %d kills and the cause %q, got the %s", test.wantKills, test.wantCause, story)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -71,6 +72,8 @@ type app struct {
 	host string
 	kill chan Fault // has a receiver while the function runs
 	appProgress
+
+	hasFailed atomic.Bool // it has ended with an error at least once
 }
 
 // crash kills the function, unless it is down.
@@ -140,6 +143,7 @@ func (c *Cluster) runApp(a *app, run func(context.Context, client.Config) error)
 		if i.err != nil && ctx.Err() == nil {
 			c.log.event(markAppCrash, a.host, "%s failed: %v", a.host, i.err)
 			c.exits.Add(1)
+			a.hasFailed.Store(true)
 		}
 		if i.err == nil {
 			c.noteEnd(a, appFinished)

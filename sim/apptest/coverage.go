@@ -19,8 +19,11 @@ const (
 	killLatency = 100 * time.Millisecond
 )
 
-// period is a closed interval of the event log's time.
-type period struct{ from, to time.Duration }
+// period is the time of a fault: a closed interval of the event log's time.
+type period struct {
+	from, to time.Duration
+	target   string // a host, or ""
+}
 
 // logFault logs a fault that has taken effect, and that lasts for the given time or until Heal.
 func (c *Cluster) logFault(mark, host string, lasts time.Duration, format string, args ...any) {
@@ -28,7 +31,7 @@ func (c *Cluster) logFault(mark, host string, lasts time.Duration, format string
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.log.now()
-	c.faultPeriods = append(c.faultPeriods, period{from: now, to: now + lasts + faultAftermath})
+	c.faultPeriods = append(c.faultPeriods, period{from: now, to: now + lasts + faultAftermath, target: host})
 }
 
 // endFaultPeriods keeps traffic that begins after Heal from counting as tested.
@@ -54,19 +57,46 @@ type hostTraffic struct {
 	metFault bool
 }
 
+// role is what a service does during a run.
+type role struct {
+	publishes bool
+	readers   []string // see exchange.reader
+}
+
+func findRoles(exchanges []exchange, services []string) map[string]*role {
+	roles := map[string]*role{}
+	for _, host := range services {
+		roles[host] = &role{}
+	}
+	for i := range exchanges {
+		x := &exchanges[i]
+		r := roles[x.client]
+		if r == nil {
+			continue
+		}
+		r.publishes = r.publishes || x.op.Publish != nil
+		isRead := x.op.Pull != nil || x.op.Fetch != nil
+		if isRead && !slices.Contains(r.readers, x.reader()) {
+			r.readers = append(r.readers, x.reader())
+		}
+	}
+	return roles
+}
+
 // coverage measures how much of the traffic the faults have met.
 type coverage struct {
 	appreplay.Coverage
 	faults      []period
+	services    map[string]*role
 	hosts       map[string]*hostTraffic
 	publishedAt map[position]time.Duration
 	readers     map[position][]string
 	uncounted   unacked // the deliveries that no fault has met so far
 }
 
-func measureCoverage(exchanges []exchange, faults []period) *coverage {
+func measureCoverage(exchanges []exchange, faults []period, services []string) *coverage {
 	v := &coverage{faults: faults, hosts: map[string]*hostTraffic{}, publishedAt: map[position]time.Duration{},
-		readers: map[position][]string{}, uncounted: unacked{}}
+		readers: map[position][]string{}, uncounted: unacked{}, services: findRoles(exchanges, services)}
 	v.Faults = len(faults)
 	for i := range exchanges {
 		switch x := &exchanges[i]; {
@@ -85,8 +115,20 @@ func measureCoverage(exchanges []exchange, faults []period) *coverage {
 	return v
 }
 
-func (v *coverage) overlapsFault(from, to time.Duration) bool {
-	return slices.ContainsFunc(v.faults, func(fault period) bool { return fault.from <= to && from < fault.to })
+func (v *coverage) overlapsFault(host string, from, to time.Duration) bool {
+	return slices.ContainsFunc(v.faults, func(fault period) bool {
+		return fault.from <= to && from < fault.to && v.canAffect(fault, host)
+	})
+}
+
+// canAffect is false for the fault of another service, unless that publishes or shares the host's messages.
+func (v *coverage) canAffect(fault period, host string) bool {
+	target, own := v.services[fault.target], v.services[host]
+	if target == nil || own == nil || target == own {
+		return true
+	}
+	isShared := func(reader string) bool { return slices.Contains(own.readers, reader) }
+	return target.publishes || slices.ContainsFunc(target.readers, isShared)
 }
 
 // noteMessage returns the traffic of the exchange's client.
@@ -103,7 +145,7 @@ func (v *coverage) addPublish(x *exchange) {
 	for i := range p.Messages {
 		v.publishedAt[position{p.Topic, p.Partition, p.Offset + model.Offset(i)}] = x.end
 	}
-	if v.overlapsFault(x.start, x.end) {
+	if v.overlapsFault(x.client, x.start, x.end) {
 		v.Published += len(p.Messages)
 		host.metFault = true
 	}
@@ -116,7 +158,7 @@ func (v *coverage) addDelivery(x *exchange, r receipt) {
 	if !isKnown {
 		publishedAt = x.end // such as a dead letter
 	}
-	if v.overlapsFault(max(publishedAt, host.first), x.end) {
+	if v.overlapsFault(x.client, max(publishedAt, host.first), x.end) {
 		v.Delivered++
 		host.metFault = true
 	} else {
@@ -134,7 +176,7 @@ func (v *coverage) addDelivery(x *exchange, r receipt) {
 func (v *coverage) addAck(x *exchange) {
 	for _, r := range v.uncounted.take(x) {
 		switch {
-		case v.overlapsFault(r.at, x.end+killLatency):
+		case v.overlapsFault(r.host, r.at, x.end+killLatency):
 			v.Delivered++
 			v.hosts[r.host].metFault = true
 		case !x.hasSucceeded():
@@ -177,7 +219,7 @@ func (v *coverage) whyUntested(apps []string, each bool) string {
 
 // judgeCoverage reports what the faults have met. A run that asked for faults and passed without them is undecided.
 func (c *Cluster) judgeCoverage() {
-	v := measureCoverage(c.history.exchanges, c.faultPeriods)
+	v := measureCoverage(c.history.exchanges, c.faultPeriods, c.appHosts())
 	v.Kills = int(c.kills.Load())
 	v.Exits = int(c.exits.Load())
 	v.NotChecked = c.notChecked
@@ -197,5 +239,18 @@ func (c *Cluster) judgeCoverage() {
 	}
 	if why := v.whyUntested(c.appHosts(), c.inRealTime()); why != "" {
 		c.fail(sim.Undecided, "the faults tested nothing: %s", why)
+	} else if host := c.serviceThatNeverRan(); host != "" && c.inRealTime() {
+		c.fail(sim.Undecided, "%s failed without ever reading or publishing", host)
 	}
+}
+
+// serviceThatNeverRan returns a service that has only failed, or "". One that is merely idle may be a spare.
+func (c *Cluster) serviceThatNeverRan() string {
+	for _, a := range snapshot(c, &c.apps) {
+		isOwn := func(x exchange) bool { return x.client == a.host }
+		if a.hasFailed.Load() && !slices.ContainsFunc(c.history.exchanges, isOwn) {
+			return a.host
+		}
+	}
+	return ""
 }

@@ -2,6 +2,7 @@ package apptest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -125,9 +126,35 @@ func TestFaultThatDelaysOnlyAnAckCounts(t *testing.T) {
 				c.Heal() // the ack arrives only now
 				c.AwaitAcked("t/s")
 			})
-			if v := measureCoverage(c.history.exchanges, c.faultPeriods); v.Delivered != 1 || v.Redelivered != 0 {
+			if v := measureCoverage(c.history.exchanges, c.faultPeriods, nil); v.Delivered != 1 || v.Redelivered != 0 {
 				t.Errorf("the traffic is %v", v.Coverage)
 			}
 		})
+	}
+}
+
+func TestAKillTestsOnlyTheServicesThatShareItsMessages(t *testing.T) {
+	c := replayFaults(t, "", Options{Nodes: 1}, func(c *Cluster) {
+		c.CreateTopic("t", 2, "a", "b")
+		for _, subscription := range []string{"t/a", "t/a", "t/b"} {
+			consume(c, subscription, func(context.Context, *client.Message) error { return nil })
+		}
+		c.Go(func(context.Context, *client.Client) error { return errors.New("no such module") })
+		for i := range 40 {
+			if i == 20 {
+				killApp(c)
+			}
+			c.Publish("t", fmt.Sprint(i), "lamp")
+			time.Sleep(time.Second / 4)
+		}
+	})
+	hosts := c.appHosts()
+	v := measureCoverage(c.history.exchanges, c.faultPeriods, hosts)
+	if !v.hasMetFault(hosts[1]) || v.hasMetFault(hosts[2]) {
+		t.Errorf("tested: the other member of t/a: %t, the member of t/b: %t", v.hasMetFault(hosts[1]),
+			v.hasMetFault(hosts[2]))
+	}
+	if got := c.serviceThatNeverRan(); got != hosts[3] {
+		t.Errorf("the service that never ran is %q, want %s", got, hosts[3])
 	}
 }

@@ -53,7 +53,8 @@ func (r *Runner) startGroup() {
 	g.offers = random.Pick(c.rand, [][]string{{eager}}, [][]string{{cooperative}},
 		[][]string{{eager}, {cooperative, eager}, {cooperative, eager}, {eager, cooperative}})
 	g.membership, g.offsets.commits, r.group = newMembershipChecker(g), map[string]*offsetOp{}, g
-	g.owners = ownerChecker{g, &call.GroupDescription{}}
+	g.owners = ownerChecker{group: g, latest: &call.GroupDescription{},
+		firstPartitions: int(w.Opts.Topics[0].Partitions)}
 	if s := w.Stream("workload late requests"); s.IntN(3) == 0 {
 		g.lateRequests = s
 	}

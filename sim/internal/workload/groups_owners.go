@@ -25,6 +25,8 @@ func speaksConsumerProtocol(member string) bool { return strings.HasPrefix(membe
 type ownerChecker struct {
 	group  *groupLoad
 	latest *call.GroupDescription // of the replica that has applied most
+
+	firstPartitions int // the options follow the topic as it grows
 }
 
 func memberIndex(d *call.GroupDescription, id string) int {
@@ -66,8 +68,8 @@ func (k *ownerChecker) observe(now *call.GroupDescription) {
 func (k *ownerChecker) checkAllAssigned(d *call.GroupDescription) {
 	w, assigned := k.group.run.World, 0
 	consumergroup.EachAssigned(d, func(string, string, model.Partition) { assigned++ })
-	if first := int(w.Opts.Topics[0].Partitions); assigned > 0 && assigned < first {
-		w.Violate(groupAssignsAll, "epoch %d assigns %d of %d partitions", d.Generation, assigned, first)
+	if assigned > 0 && assigned < k.firstPartitions {
+		w.Violate(groupAssignsAll, "epoch %d assigns %d of %d partitions", d.Generation, assigned, k.firstPartitions)
 	}
 }
 

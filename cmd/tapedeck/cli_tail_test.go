@@ -27,7 +27,8 @@ func TestTailPrintsFromEachKindOfStart(t *testing.T) {
 	s.fails("tail t --from yesteryear", "invalid --from")
 	s.fails("tail t --from 0/9", "offset 9 is beyond the end")
 	s.fails("tail t --from 0/9 --stop-at-end", "offset 9 is beyond the end")
-	for args, want := range map[string]string{"1 --from earliest": "either --last or --from", "10001": "maximum of 10000"} {
+	invalid := map[string]string{"1 --from earliest": "either --last or --from", "10001": "maximum of 10000"}
+	for args, want := range invalid {
 		out, code := s.run("", strings.Fields("tail t --last "+args)...)
 		if code != 2 || !strings.Contains(out, want) {
 			t.Errorf("--last %s: exit code %d:\n%s", args, code, out)

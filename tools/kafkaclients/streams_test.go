@@ -161,6 +161,8 @@ func TestIntegrationStreamsThroughARecovery(t *testing.T) {
 	check(t, c.CLI().RunAll(c.context(), "cluster wait"))
 
 	check(t, c.Recover(c.context(), c.Nodes[0]))
+	// A new franz-go client gives up on a request if it draws the same dead seed broker twice in a row.
+	c.brokers = c.brokers[:1]
 	model.send(app.running, vocabulary[:1])
 	app.stop()
 	check(t, c.ReplaceLost(c.context(), c.Nodes[0]))

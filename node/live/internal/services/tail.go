@@ -41,27 +41,25 @@ func (s tailService) Tail(
 	if _, failure := s.Guard.Ask(ctx, check, 0); failure != nil {
 		return s.WireError(failure)
 	}
-	clusterID, failure := s.checkCluster(ctx, req.GetCursor())
-	if failure != nil {
-		return s.WireError(failure)
-	}
-	stream := &tailStream{Dispatcher: s.Dispatcher, clusterID: clusterID, reader: reader, out: out,
+	stream := &tailStream{Dispatcher: s.Dispatcher, clusterID: req.GetCursor().GetClusterId(), reader: reader, out: out,
 		outcomes: make(chan tailOutcome)}
 	return stream.run(ctx)
 }
 
-// checkCluster returns this cluster's ID, or an error if the cursor was saved in another cluster.
-func (s tailService) checkCluster(ctx context.Context, cursor *tapedeckv1.TailCursor) (uint64, *model.Error) {
+// checkCluster sets the stream's cluster ID, or fails if the cursor has another one. It runs before each response,
+// because a node that has just started knows the ID only once it has found the topic.
+func (s *tailStream) checkCluster(ctx context.Context) *model.Error {
 	id, err := strconv.ParseUint(s.Engine.ClusterID(ctx), 16, 64)
-	if err != nil {
-		return 0, model.Reasoned(model.Unavailable, model.ReasonNoLeader, engine.DefaultRetry,
-			"node %s has not joined a cluster yet", s.Engine.ID())
+	switch {
+	case s.clusterID == 0:
+		s.clusterID = id
+	case err != nil: // the shard no longer answers
+		return engine.StoppingError()
+	case s.clusterID != id:
+		return model.Errorf(model.NotFound, "the cursor is for a topic of cluster %s, but this is cluster %s",
+			model.FormatClusterID(s.clusterID), model.FormatClusterID(id))
 	}
-	if saved := cursor.GetClusterId(); saved != 0 && saved != id {
-		return 0, model.Errorf(model.NotFound, "the cursor is for a topic of cluster %s, but this is cluster %s",
-			model.FormatClusterID(saved), model.FormatClusterID(id))
-	}
-	return id, nil
+	return nil
 }
 
 func toTailConfig(req *tapedeckv1.TailRequest) (cfg tail.Config, err *model.Error) {

@@ -22,7 +22,7 @@ const tailReadPatience = 5 * time.Second
 // therefore starts no calls while the client does not read.
 type tailStream struct {
 	*Dispatcher
-	clusterID uint64
+	clusterID uint64 // the cursor's or 0, until the first response
 	reader    *tail.Reader
 	out       tapedeckv1connect.TailServiceTailServerStream
 	outcomes  chan tailOutcome // unbuffered
@@ -117,6 +117,9 @@ func (s *tailStream) wait(ctx context.Context, wake model.Mono) *model.Error {
 }
 
 func (s *tailStream) send(ctx context.Context, update *tail.Update) error {
+	if failure := s.checkCluster(ctx); failure != nil {
+		return s.WireError(failure)
+	}
 	endExpansion, failure := s.Control.BeginExpansion(ctx, admission.Decoded, update.Ranges)
 	if failure != nil {
 		return s.WireError(failure)

@@ -79,3 +79,25 @@ func TestOnlyCompileErrorsCountInExemptFiles(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestCheckoutsShareNoCache(t *testing.T) {
+	// Like golangci-lint, this linter answers from its cache with the path that it saw first.
+	linter := filepath.Join(t.TempDir(), "linter")
+	write(t, linter, `#!/bin/sh
+mkdir -p "$GOLANGCI_LINT_CACHE"
+report=$GOLANGCI_LINT_CACHE/report
+test -f "$report" || printf '{"Issues":[{"Pos":{"Filename":"%s/a.go"}}]}' "$PWD" >"$report"
+cat "$report"
+`)
+	if err := os.Chmod(linter, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOLANGCI_LINT_CACHE", t.TempDir())
+	for checkout := range 2 {
+		t.Chdir(t.TempDir())
+		j := job{module: ".", files: []string{"a.go"}}
+		if findings, err := j.run(linter); err != nil || len(findings) != 1 {
+			t.Errorf("checkout %d: got %q, %v; want one finding", checkout, findings, err)
+		}
+	}
+}

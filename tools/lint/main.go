@@ -7,6 +7,9 @@
 package main
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +21,8 @@ import (
 	"strconv"
 	"strings"
 )
+
+const cacheVariable = "GOLANGCI_LINT_CACHE"
 
 func main() {
 	log.SetFlags(0)
@@ -75,12 +80,21 @@ func (j *job) run(linter string) ([]string, error) {
 	cmd.Dir, cmd.Stderr = j.module, os.Stderr
 	// The linter analyzes every dependency, and collects garbage for much of that time. The user's settings win.
 	collector := []string{"GOGC=400", "GOMEMLIMIT=4GiB"}
-	cmd.Env = slices.Concat(collector, cmd.Environ(), []string{"GOOS=" + j.goos, "GOARCH=" + j.goarch})
+	required := []string{"GOOS=" + j.goos, "GOARCH=" + j.goarch, cacheVariable + "=" + cacheDir(root)}
+	cmd.Env = slices.Concat(collector, cmd.Environ(), required)
 	report, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("golangci-lint in %s for %s: %w", j.module, j.goos, err)
 	}
 	return j.findings(root, report)
+}
+
+// cacheDir returns a cache directory that only the checkout at root uses. The linter finds cached
+// results by a package's contents, but they hold absolute paths, which are wrong in another checkout.
+func cacheDir(root string) string {
+	parent := cmp.Or(os.Getenv(cacheVariable), filepath.Join(root, "bin", "lint-cache"))
+	sum := sha256.Sum256([]byte(root))
+	return filepath.Join(parent, hex.EncodeToString(sum[:8]))
 }
 
 // findings filters a JSON report. A compile error counts wherever it is, because

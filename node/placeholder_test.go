@@ -81,10 +81,8 @@ func TestALostBatchWithoutACopyIsReportedByItsOffset(t *testing.T) {
 	}
 }
 
-// The old leader has the longest log, and campaigns first. If it won, it would commit the batch that it has lost.
-func TestALostBatchThatOnlyTheLeaderHadIsDiscarded(t *testing.T) {
-	c, want := withLargeBatches(t, 3)
-	id := c.leader()
+// loseUncommittedBatch crashes all nodes. Only the leader id has the last two batches, and the first is damaged.
+func loseUncommittedBatch(c *cluster, id model.NodeID) {
 	for _, n := range c.names {
 		if n != id {
 			c.crash(n)
@@ -99,10 +97,40 @@ func TestALostBatchThatOnlyTheLeaderHadIsDiscarded(t *testing.T) {
 	}
 	c.crash(id)
 	c.ok(d.FlipBit(file, int64(8*(end+90))))
+}
+
+// The old leader has the longest log, and campaigns first. If it won, it would commit the batch that it has lost.
+func TestALostBatchThatOnlyTheLeaderHadIsDiscarded(t *testing.T) {
+	c, want := withLargeBatches(t, 3)
+	id := c.leader()
+	loseUncommittedBatch(c, id)
 	for _, n := range c.names {
 		c.start(n)
 	}
 	if got := c.fetchAll(id, "orders", 0); !slices.Equal(got, want) || !c.noted("refers to damaged batches") {
 		t.Fatalf("read %q; the log has %q", got, c.notes)
+	}
+}
+
+// Only the old leader can be elected, since its log is longer than that of the one other running node.
+func TestANodeWithALostBatchLeadsAfterFiveMinutesIfNoOtherCan(t *testing.T) {
+	c, want := withLargeBatches(t, 3)
+	id := c.leader()
+	others := slices.DeleteFunc(slices.Clone(c.names), func(n model.NodeID) bool { return n == id })
+	loseUncommittedBatch(c, id)
+	c.start(id)
+	c.start(others[0])
+	fetch := &call.Fetch{Topic: "orders", MaxMessages: uint32(len(want))}
+	start := c.now
+	for c.now.Sub(start) < 290*time.Second {
+		if _, err := c.call(id, fetch); err == nil {
+			t.Fatalf("the partition has a leader after %v", c.now.Sub(start))
+		}
+		c.pass(20 * time.Second)
+	}
+	c.pass(20 * time.Second)
+	must[*call.FetchResult](t)(c.call(id, fetch))
+	if r := c.publish(id, "orders", "k", "later"); int(r.Offset) != len(want)+2 {
+		t.Errorf("the next message got %+v", r)
 	}
 }

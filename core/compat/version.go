@@ -36,10 +36,11 @@ const (
 	V4 Version = 4
 	V5 Version = 5
 	V6 Version = 6
+	V7 Version = 7
 )
 
 // Latest returns the highest cluster version that this release supports.
-func Latest() Version { return V6 }
+func Latest() Version { return V7 }
 
 // Active returns the cluster version recorded in a catalog. It returns V1 for a nil
 // catalog and for one without a ClusterVersion method. A node's catalog can lag behind

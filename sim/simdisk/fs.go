@@ -47,6 +47,7 @@ func (f *fileSystem) Create(name string) (disk.File, error) {
 	}
 	n := &node{}
 	dir.edit(change{base, n})
+	f.d.changed(Change{Op: "create", Name: name})
 	return &file{f, n, name, false}, nil
 }
 
@@ -81,6 +82,7 @@ func (f *fileSystem) Remove(name string) error {
 	}
 	dir.edit(change{base, nil})
 	f.d.unlink(n)
+	f.d.changed(Change{Op: "remove", Name: name})
 	f.d.discarded(Discard{Op: "remove", Name: name, dirs: []*node{dir}})
 	return nil
 }
@@ -114,6 +116,7 @@ func (f *fileSystem) Rename(from, to string) error {
 		a.edit(change{baseA, nil})
 	}
 	f.d.unlink(target)
+	f.d.changed(Change{Op: "rename", Name: from, NewName: to})
 	f.d.discarded(Discard{Op: "rename", Name: to, dirs: slices.Compact([]*node{a, b})})
 	return nil
 }
@@ -136,6 +139,7 @@ func (f *fileSystem) MkdirAll(dir string) error {
 		switch n := parent.entries[base]; {
 		case n == nil:
 			parent.edit(change{base, newFolder()})
+			f.d.changed(Change{Op: "mkdir", Name: dir[:i]})
 		case !n.dir:
 			return &fs.PathError{Op: "mkdir", Path: dir[:i], Err: fs.ErrExist}
 		}
@@ -185,6 +189,7 @@ func (f *fileSystem) SyncDir(dir string) error {
 			}
 		}
 		n.edits = n.edits[:0]
+		f.d.changed(Change{Op: "syncdir", Name: dir})
 	}
 	return nil
 }
@@ -264,6 +269,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if off < reached {
 		wrote = copy(n.data[off:reached], p)
 	}
+	f.fs.d.changed(Change{Op: "write", Name: f.name, Offset: off, Data: p[:wrote]})
 	if wrote < len(p) {
 		return wrote, noSpace("write", f.name)
 	}
@@ -281,7 +287,9 @@ func (f *file) Truncate(size int64) error {
 	u := undo{size: have, off: min(size, have)}
 	u.old = slices.Clone(n.data[u.off:])
 	n.undo = append(n.undo, u)
-	if f.fs.d.resize(n, size) < size {
+	reached := f.fs.d.resize(n, size)
+	f.fs.d.changed(Change{Op: "truncate", Name: f.name, Offset: reached})
+	if reached < size {
 		return noSpace("truncate", f.name)
 	}
 	if size < have {
@@ -301,6 +309,7 @@ func (f *file) Sync() error {
 	if !f.n.broken {
 		clear(f.n.undo)
 		f.n.undo = f.n.undo[:0]
+		f.fs.d.changed(Change{Op: "sync", Name: f.name})
 	}
 	return nil
 }

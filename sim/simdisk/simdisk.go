@@ -38,6 +38,7 @@ type Disk struct {
 	observer func(op, name string) Fate
 
 	onDiscard func(Discard)
+	onChange  func(Change)
 
 	interrupted, failed bool // since the last crash
 	corrupted           bool // see Corrupted

@@ -43,6 +43,8 @@ type Store struct {
 	Deleting func(key string)     // called before an existing object is deleted
 	Request  func(op, key string) // called before each request; the key of a listing is its prefix
 	Gets     int                  // requests so far
+	// Changed is called when a "put" or a "delete" takes effect.
+	Changed func(op, key string, data []byte)
 
 	objects map[string]object
 	keys    []string           // sorted
@@ -71,6 +73,12 @@ func (s *Store) inject(f Fault) bool { return s.Inject != nil && s.Inject(f) }
 func (s *Store) request(op, key string) {
 	if s.Request != nil {
 		s.Request(op, key)
+	}
+}
+
+func (s *Store) changed(op, key string, data []byte) {
+	if s.Changed != nil {
+		s.Changed(op, key, data)
 	}
 }
 
@@ -114,6 +122,7 @@ func (s *Store) Put(key string, body io.ReadSeeker, size int64) error {
 			return objectstore.ErrExists
 		}
 		s.keys, s.objects[key] = slices.Insert(s.keys, i, key), object{data: data}
+		s.changed("put", key, data)
 		if size > 0 && s.inject(CorruptPut) {
 			s.Corrupt(key)
 		}
@@ -176,6 +185,7 @@ func (s *Store) Delete(key string) error {
 			s.Deleting(key)
 		}
 		s.Lose(key)
+		s.changed("delete", key, nil)
 		return nil
 	})
 }

@@ -146,6 +146,7 @@ func (n *Node) Start() {
 	n.pending, n.delays, n.nextDelay = map[uint64]*request{}, map[node.Lane]*Delay{}, nil
 	n.Disk.Observe(n.reportDisk)
 	n.Disk.OnDiscard(n.samplePowerLoss)
+	n.Disk.OnChange(n.traceDiskChange)
 	w.clockFaults.started(n)
 	n.Clock.boot(w.Loop.Now, model.Mono(n.rand.Int64N(int64(time.Hour))))
 	n.Disk.SetCapacity(n.Harm.Capacity)
@@ -289,7 +290,7 @@ func (n *Node) packet(from model.NodeID, data []byte) {
 // take hands a packet to the host. It is enter without what that allocates: most
 // events are packets.
 func (n *Node) take(from model.NodeID, data []byte) {
-	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindPacket, xxhash.Sum64(data))
+	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindPacket, digestPacket(from, data))
 	n.Host.Step(core.Packet{From: from, Data: data})
 	if n.Up {
 		n.World.Invariants.after(n)
@@ -318,7 +319,7 @@ func (n *Node) SendHeartbeat(to model.NodeID, parts [][]byte) { n.SendControl(to
 
 func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to model.NodeID, data []byte)) {
 	packet := wire.Pieces(parts).Join()
-	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, xxhash.Sum64(packet))
+	n.World.Trace.Note(n.World.Loop.Now, n.Index, kindSend, digestPacket(to, packet))
 	n.SentPackets, n.SentBytes = n.SentPackets+1, n.SentBytes+len(packet)
 	lost := false
 	if v := n.World.Invariants; !n.Harm.Unchecked {
@@ -477,6 +478,8 @@ func (n *Node) Reply(id uint64, result call.ClientResult, err *model.Error) {
 		n.World.Violate("one response per request", "%s responds to request %d, which has ended", n.ID, id)
 	default:
 		delete(n.pending, id)
+		// A response also counts if it is lost, or if its client has given up.
+		n.World.Trace.Note(n.World.Loop.Now, n.Index, kindResponse, digestResult(result, err))
 		if fate, d := n.reportClient(ClassReply, r.call), n.takeSendDelay(); fate == simdisk.Proceed {
 			r.reply(result, err, d)
 		}

@@ -90,6 +90,7 @@ func newObjects(w *World) *Objects {
 
 func (b *Objects) Attach(store *simstore.Store) {
 	b.Store, store.Inject, store.Deleting, store.Request = store, b.inject, b.checkDeletion, b.report
+	store.Changed = b.traceChange
 	store.Later = func(apply func()) { b.w.Loop.After(b.rand.Between(0, maxStoreDelay), apply) }
 }
 

@@ -32,15 +32,20 @@ const (
 	KindNotice
 	KindElection
 	kindStop
+	kindResponse // a node sends it; kindReply is its arrival
+	kindDisk
+	kindObject
 )
 
 var KindNames = [...]string{"", "packet", "peerdown", "tick", "journal", "lane", "request", "reply", "send",
-	"crash", "start", "pause", "resume", "network", "clock", "client", "phase", "notice", "election", "stop"}
+	"crash", "start", "pause", "resume", "network", "clock", "client", "phase", "notice", "election", "stop",
+	"response", "disk", "object"}
 
 // checkpointEvery is the number of events between two points of Trace.Points.
 const checkpointEvery = 1024
 
-// Trace is a running hash over every event, and lines for the interesting ones.
+// Trace is a running hash over every event, and lines for the interesting ones. The hash covers the content of packets,
+// responses, and writes to disks and the object store.
 type Trace struct {
 	// Line takes the interesting events' lines, in fixed columns; nil: none.
 	Line func(string)

@@ -123,7 +123,7 @@ func (c *blindCommand) report(out *output, bugs []bug, results []blindResult) (e
 			err, seed = errors.Join(err, r.err), "ERROR"
 		} else if r.seed > 0 {
 			seed, check = fmt.Sprint(r.seed), checkerOf(r.why)
-			if control := (&sweepCommand{}).runSeed(uint64(r.seed)); control.Exit != sim.Passed {
+			if control, _ := (&sweepCommand{}).runSeed(uint64(r.seed)); control.Exit != sim.Passed {
 				out.worsen(control.Exit)
 				check = "FAILS WITHOUT THE BUG: " + check
 			} else {

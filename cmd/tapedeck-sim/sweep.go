@@ -28,6 +28,7 @@ type sweepCommand struct {
 	Probes   bool          `help:"Print the hit count of each coverage probe."`
 	Features bool          `help:"Print each feature's share of the sweep, and the features that it never met."`
 	NoCold   bool          `help:"Exit as undecided if any coverage probe was never hit."`
+	Hashes   bool          `help:"Print the trace hash of each seed as it finishes."`
 }
 
 // tally is what a sweep adds up.
@@ -129,10 +130,13 @@ func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
 		wg.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
 				seen.begin(seed)
-				r := c.runSeed(seed)
+				r, hashes := c.runSeed(seed)
 				seen.done(seed)
 				mu.Lock()
 				t.add(seed, r)
+				if c.Hashes {
+					printHashes(out, seed, hashes)
+				}
 				if r.Exit != sim.Passed {
 					printVerdict(out, seed, r)
 				}
@@ -144,11 +148,13 @@ func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
 	return t
 }
 
-// runSeed returns the first failure on any of a seed's engines, with the cost of all runs.
-func (c *sweepCommand) runSeed(seed uint64) (r sim.Result) {
+// runSeed returns the first failure on any of a seed's engines, with the cost of all runs, and the trace hash of
+// each run.
+func (c *sweepCommand) runSeed(seed uint64) (r sim.Result, hashes []uint64) {
 	for _, engine := range c.sweepEngines(seed) {
 		before := r
 		_, r = engine.run(seed, sim.View{})
+		hashes = append(hashes, r.Hash)
 		r.Events, r.Virtual = r.Events+before.Events, r.Virtual+before.Virtual
 		r.Operations, r.Acked = r.Operations+before.Operations, r.Acked+before.Acked
 		for name, n := range before.Probes {
@@ -161,7 +167,16 @@ func (c *sweepCommand) runSeed(seed uint64) (r sim.Result) {
 			break
 		}
 	}
-	return r
+	return r, hashes
+}
+
+// printHashes prints one line for a seed. It is a single write, so that an interrupted sweep leaves whole lines.
+func printHashes(out *output, seed uint64, hashes []uint64) {
+	line := fmt.Sprintf("hash      %d", seed)
+	for _, hash := range hashes {
+		line += fmt.Sprintf(" %016x", hash)
+	}
+	fmt.Fprintln(out, line)
 }
 
 // printCold says how many probes were hit and which were not.

@@ -69,7 +69,7 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	if o.Objects.Latency > 0 {
 		drawWithStore(s, o)
 	}
-	l.PubSub = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3)
+	l.PubSub = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 2, 2, 2, 3)
 }
 
 func drawGroupProtocol(s *random.Stream, o *Options) {

@@ -33,13 +33,21 @@ type pubsubLoad struct {
 	rand        *random.Stream
 	sub         *model.Subscription // nil until it is created
 	subscribers []*subscriber
-	messages    map[call.PartitionOffset]*subscribedMessage
-	handled     int // messages with a success
+	messages    map[messageInGeneration]*subscribedMessage
+	seeks       []*pubsubSeek    // in the order of their requests
+	generation  model.Generation // the highest that was received
+	handled     int              // messages with a success
 	finished    bool
 }
 
-// subscribedMessage is what all subscribers have seen of a message. Deliveries are numbered in the order of their
-// leases, so the checks do not depend on when responses arrive.
+// messageInGeneration names a message between two seeks.
+type messageInGeneration struct {
+	at         call.PartitionOffset
+	generation model.Generation
+}
+
+// subscribedMessage is what all subscribers have seen of a message in one generation. Deliveries are numbered in the
+// order of their leases, so the checks do not depend on when responses arrive.
 type subscribedMessage struct {
 	key       uint32 // 0: it is not ordered
 	latest    uint64 // the last delivery that was received
@@ -54,7 +62,7 @@ func (r *Runner) startPubSub() {
 	if w.Opts.Load.PubSub == 0 {
 		return
 	}
-	p := &pubsubLoad{run: r, rand: w.Stream("pubsub"), messages: map[call.PartitionOffset]*subscribedMessage{}}
+	p := &pubsubLoad{run: r, rand: w.Stream("pubsub"), messages: map[messageInGeneration]*subscribedMessage{}}
 	r.pubsub = p
 	// StuckAfter makes the creation wait for cluster version 6, which buffered leases need.
 	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "pubsub",
@@ -75,6 +83,9 @@ func (p *pubsubLoad) create(q *call.CreateSubscriptionCall) {
 			for i := range w.Opts.Load.PubSub {
 				p.startSubscriber(i + 1)
 			}
+			if p.rand.IntN(2) == 0 {
+				p.seekLater()
+			}
 		}
 	})
 }
@@ -88,17 +99,27 @@ func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
 
 // checkReceived compares a delivery with the earlier ones that are not settled, and whose leases must last.
 func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
-	w, m := p.run.World, p.messages[d.at]
+	w := p.run.World
+	name := messageInGeneration{d.at, d.generation}
+	m := p.messages[name]
 	if m == nil {
 		m = &subscribedMessage{key: d.key}
-		p.messages[d.at] = m
+		p.messages[name] = m
 	}
+	d.message = m
+	p.generation = max(p.generation, d.generation)
 	m.latest = max(m.latest, d.delivery)
-	p.checkConfirmedIsLatest(d.at)
+	p.checkConfirmedIsLatest(d)
 	own := uint32(0)
 	for _, s := range p.subscribers {
 		for _, other := range s.held {
 			if other.delivery > d.delivery || other.leasedUntil <= w.Loop.Now {
+				continue
+			}
+			if other.generation < d.generation {
+				p.checkSeekWaited(by, d, s, other)
+			}
+			if other.generation != d.generation {
 				continue
 			}
 			sameKey := d.key != 0 && other.key == d.key && other.at.Partition == d.at.Partition
@@ -127,12 +148,12 @@ func (p *pubsubLoad) mustBeLeased(d *received) bool {
 	}
 	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, an earlier delivery's ID acknowledges the
 	// message".
-	mayHaveLateAck := !p.exactlyOnce() && p.messages[d.at].succeeded != 0
+	mayHaveLateAck := !p.exactlyOnce() && d.message.succeeded != 0
 	return !mayHaveLateAck && !p.mayBeDeleted(d.at)
 }
 
 func (p *pubsubLoad) noteSuccess(d *received) {
-	m := p.messages[d.at]
+	m := d.message
 	if m.succeeded == 0 {
 		p.handled++
 	}
@@ -140,19 +161,20 @@ func (p *pubsubLoad) noteSuccess(d *received) {
 }
 
 func (p *pubsubLoad) noteConfirmed(d *received) {
-	m := p.messages[d.at]
+	m := d.message
 	if m.confirmed != 0 && !p.mayBeDeleted(d.at) {
 		p.run.World.Violate(pubsubExactlyOnce, "the acks of deliveries %d and %d of %d@%d were both confirmed",
 			m.confirmed, d.delivery, d.at.Partition, d.at.Offset)
 	}
 	m.confirmed = d.delivery
-	p.checkConfirmedIsLatest(d.at)
+	d.isConfirmed = true
+	p.checkConfirmedIsLatest(d)
 }
 
-func (p *pubsubLoad) checkConfirmedIsLatest(at call.PartitionOffset) {
-	if m := p.messages[at]; m.confirmed != 0 && m.latest > m.confirmed {
+func (p *pubsubLoad) checkConfirmedIsLatest(d *received) {
+	if m := d.message; m.confirmed != 0 && m.latest > m.confirmed {
 		p.run.World.Violate(pubsubExactlyOnce, "%d@%d has delivery %d after the confirmed ack of delivery %d",
-			at.Partition, at.Offset, m.latest, m.confirmed)
+			d.at.Partition, d.at.Offset, m.latest, m.confirmed)
 	}
 }
 
@@ -167,8 +189,12 @@ func (r *Runner) drainPubSub() string {
 		return ""
 	}
 	for {
-		handled := p.handled
-		if why := p.awaitDrained(); why == "" || p.handled == handled {
+		handled, generation := p.handled, p.generation
+		why := p.awaitDrained()
+		if why == "" && p.generation != generation {
+			continue // a late seek may have followed the report of an empty backlog
+		}
+		if why == "" || p.handled == handled {
 			return why
 		}
 	}
@@ -194,7 +220,7 @@ func (p *pubsubLoad) awaitDrained() string {
 	})
 }
 
-// checkSubscribed judges the messages of the final logs.
+// checkSubscribed judges the messages of the final logs, by their deliveries since the last seek.
 func (r *Runner) checkSubscribed() {
 	p := r.pubsub
 	if p == nil || p.sub == nil {
@@ -207,7 +233,7 @@ func (r *Runner) checkSubscribed() {
 		previous := map[uint32]*subscribedMessage{}
 		for _, stored := range log.Messages {
 			at := call.PartitionOffset{Partition: log.Partition, Offset: stored.Offset}
-			m := p.messages[at]
+			m := p.messages[messageInGeneration{at, p.generation}]
 			switch {
 			case stored.Only != "" || p.mayBeDeleted(at):
 				continue

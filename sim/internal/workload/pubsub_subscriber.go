@@ -51,6 +51,9 @@ type received struct {
 	leasedUntil time.Duration // at least
 	unread      bool
 	running     bool
+	message     *subscribedMessage
+	isHandled   bool // its ack or nack may have been sent
+	isConfirmed bool // its ack or nack was, with exactly-once delivery
 }
 
 func (p *pubsubLoad) startSubscriber(number int) {
@@ -157,7 +160,7 @@ func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.D
 				}
 				s.load.checkReceived(s, d, q)
 				s.held = append(s.held, d)
-				s.sendLateAck(s.load.messages[d.at])
+				s.sendLateAck(d.message)
 			}
 		}
 	}
@@ -204,6 +207,7 @@ func (s *subscriber) handlerTime() time.Duration {
 
 func (s *subscriber) handled(d *received) {
 	s.held = slices.DeleteFunc(s.held, func(other *received) bool { return other == d })
+	d.isHandled = true
 	s.settling++
 	if s.sometimes(6) {
 		s.nacks = append(s.nacks, d)
@@ -220,18 +224,26 @@ func (s *subscriber) flush() {
 	if s.sometimes(5) { // the request is delayed, or repeated after a backoff
 		delay = s.rand.Between(0, 2*pubsubLease)
 	}
-	if len(acks) > 0 {
-		s.world.Loop.After(delay, func() { s.ack(acks) })
+	for _, batch := range byGeneration(acks) {
+		s.world.Loop.After(delay, func() { s.ack(batch) })
 	}
-	if len(nacks) > 0 {
-		s.changeLeases(nacks, 0, func(bool) { s.settling -= len(nacks) })
+	for _, batch := range byGeneration(nacks) {
+		s.changeLeases(batch, 0, func(bool) { s.settling -= len(batch) })
+		if s.sometimes(3) { // the request is repeated
+			s.changeLeasesLate(batch, 0)
+		}
+	}
+	for _, batch := range byGeneration(slices.Concat(acks, nacks)) {
+		if s.sometimes(4) { // the library had collected these for an extension before their handlers returned
+			s.changeLeasesLate(batch, pubsubLease)
+		}
 	}
 	if s.sometimes(200) {
 		s.frozenUntil = s.world.Loop.Now + 2*pubsubLease
 	}
 }
 
-// naming returns the part of a request that names deliveries. Nobody seeks, so they have one generation.
+// naming returns the part of a request that names deliveries. They must have one generation.
 func (s *subscriber) naming(deliveries []*received) call.ExtendLease {
 	q := call.ExtendLease{Subscription: s.load.sub.Ref(), Member: "pubsub", Generation: deliveries[0].generation}
 	for _, d := range deliveries {
@@ -259,20 +271,23 @@ func (s *subscriber) ack(deliveries []*received) {
 	}
 	if s.sometimes(2) {
 		for _, d := range deliveries {
-			s.load.messages[d.at].lateAck = q
+			d.message.lateAck = q
 		}
 	}
 	s.call(q, func(result call.ClientResult, err *model.Error) {
 		var again []*received
 		for _, d := range deliveries {
 			switch why := refusalOf(result, d); {
-			case !s.load.exactlyOnce():
+			case !s.load.exactlyOnce(), len(s.load.seeks) > 0 && isFenced(result, err, d):
 			case err != nil, why == call.RefusedUnordered, why == call.RefusedThrottled:
 				again = append(again, d)
 			case why == call.RefusedEnded:
 				s.world.Probe(probeAckRefused)
 			default:
 				s.load.noteConfirmed(d)
+				if s.sometimes(20) { // a library that shuts down nacks all that it still tracks
+					s.changeLeasesLate([]*received{d}, 0)
+				}
 			}
 		}
 		s.settling -= len(deliveries) - len(again)
@@ -302,8 +317,8 @@ func refusalOf(result call.ClientResult, d *received) call.Refusal {
 
 func (s *subscriber) extend() {
 	read := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return d.unread })
-	if len(read) > 0 {
-		s.changeLeases(read, pubsubLease, s.noteExtension(read))
+	for _, batch := range byGeneration(read) {
+		s.changeLeases(batch, pubsubLease, s.noteExtension(batch))
 	}
 }
 
@@ -335,10 +350,12 @@ func (s *subscriber) noteExtension(deliveries []*received) func(ok bool) {
 func (s *subscriber) changeLeases(deliveries []*received, by time.Duration, done func(ok bool)) {
 	named := s.naming(deliveries)
 	named.Extension = by
-	var q call.Client = &named
 	if s.load.exactlyOnce() {
-		q = (*call.ChangeLeases)(&named)
-	} else if by == 0 {
+		s.changeLeasesExactlyOnce((*call.ChangeLeases)(&named), deliveries, done)
+		return
+	}
+	var q call.Client = &named
+	if by == 0 {
 		q = &call.Nack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
 			Offsets: named.Offsets, Deliveries: named.Deliveries}
 	}

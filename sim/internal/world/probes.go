@@ -15,6 +15,7 @@ var ownProbes = []string{
 	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
 	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"tail got a message", "subscriber reconnects with leases", "exactly-once ack refused",
+	"exactly-once nack or extension after its own ack or nack", "seek while a subscriber holds keys",
 	"stream extends unread messages",
 	"share accept confirmed", "share accept refused", "share record discarded", "share group reconfigured",
 	"share group deleted", "share member evicted",

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -74,20 +75,43 @@ func (v *ackCommand) leasesOf(index int, p model.Partition) []ackedLease {
 	return v.leases[from:to]
 }
 
+func (l *ackedLease) messages() lease.Range { return lease.Range{From: l.from, To: l.to} }
+
+// endStaleLeases ends the stale leases that an ack names in a partition. Their messages stay unacknowledged.
+func (s *subscription) endStaleLeases(n model.Partition, leases []ackedLease) {
+	var ended []lease.Ended
+	for _, l := range leases {
+		ended = append(ended, s.partitions[n].leases.Finish(l.messages(), l.delivery)...)
+	}
+	s.recordEnded(n, ended)
+}
+
 // stillLeased returns the named messages of a key-ordered partition whose leases last. It also returns an error if
 // another one is not acked yet.
 func (p *partition) stillLeased(leases []ackedLease) (held intervals, ended *model.Error) {
 	for _, l := range leases {
-		// With key ordering, each message that was delivered and is not acked has a slot of its own.
-		for i, _ := p.slotAt(l.from); i < len(p.slots) && p.slots[i].offset < l.to; i++ {
-			s := &p.slots[i]
-			if (s.out() && s.delivery == l.delivery) || s.acceptsLateAck(l.delivery) {
-				held.addOne(s.offset)
+		for o, counts := range p.leases.MatchDelivery(l.messages(), l.delivery) {
+			if counts {
+				held.addOne(o)
 			} else if ended == nil {
 				ended = model.Reasoned(model.FailedPrecondition, model.ReasonLeaseEnded, 0,
-					"partition %d: the lease of offset %d has ended, and the message will be redelivered", l.partition, s.offset)
+					"partition %d: the lease of offset %d has ended, and the message will be redelivered", l.partition, o)
 			}
 		}
 	}
 	return held, ended
+}
+
+// ackInKeyOrder is ack for a partition with key order. It passes the messages that need not wait to apply.
+func (p *partition) ackInKeyOrder(item ackItem, apply func(ackItem) *model.Error) *model.Error {
+	plan, isNeeded := p.leases.PlanAck(item.ahead, item.end())
+	if !isNeeded {
+		return apply(item)
+	}
+	item.ahead = intervalsOf(plan.Acked)
+	if err := apply(item); err != nil {
+		return err
+	}
+	p.leases.Hold(plan.Early)
+	return nil
 }

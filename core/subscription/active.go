@@ -23,9 +23,9 @@ type activePartitions struct {
 }
 
 // isIdle reports whether a partition's grant depends on nothing but its cursor.
-func (mem *partitionMemory) isIdle(part *partition) bool {
+func (mem *partitionMemory) isIdle(part notedPartition) bool {
 	hasMessagesOut := max(mem.leased, mem.position, mem.reportedEnd) > part.cursor
-	hasFailures := len(part.failed) > 0 || part.isolateTo > part.cursor || part.letters.move != nil
+	hasFailures := len(part.failed) > 0 || part.notes.isolateTo > part.cursor || part.letters.move != nil
 	return !hasMessagesOut && !hasFailures && len(part.acked) == 0 && !mem.isMoving()
 }
 
@@ -56,7 +56,7 @@ func (d *orderedDelivery) deactivateIdle(m model.MemberID) {
 		return
 	}
 	byOwner[m] = slices.DeleteFunc(byOwner[m], func(p model.Partition) bool {
-		mem, part := d.at(p), &d.st.partitions[p]
+		mem, part := d.at(p), d.noted(p)
 		mem.grantedCursor = part.cursor
 		return mem.isIdle(part)
 	})
@@ -65,8 +65,8 @@ func (d *orderedDelivery) deactivateIdle(m model.MemberID) {
 // activateChanged follows an applied command. The others change no idle partition, or else the generation.
 func (m *Machine) activateChanged(c command) {
 	activate := func(id model.SubscriptionID, p model.Partition) {
-		if d := m.orderedDelivery(id); d != nil && int(p) < len(d.st.partitions) {
-			d.activate(p)
+		if ls := m.lead.subscriptions[id]; ls != nil && ls.delivery != nil {
+			ls.delivery.partitionChanged(p)
 		}
 	}
 	switch c := c.(type) {
@@ -98,21 +98,19 @@ func (m *Machine) activateChanged(c command) {
 	case *skipMessageCommand:
 		activate(c.id, c.at.partition)
 	case *growCommand:
-		if d := m.orderedDelivery(c.id); d != nil {
-			d.active = activePartitions{}
+		if ls := m.lead.subscriptions[c.id]; ls != nil && ls.delivery != nil {
+			ls.delivery.partitionsAdded()
 		}
 	}
 }
 
-// orderedDelivery returns a subscription's mode if that exists and is ordered, or else nil.
-func (m *Machine) orderedDelivery(id model.SubscriptionID) *orderedDelivery {
-	ls := m.lead.subscriptions[id]
-	if ls == nil {
-		return nil
+func (d *orderedDelivery) partitionChanged(p model.Partition) {
+	if int(p) < len(d.st.partitions) {
+		d.activate(p)
 	}
-	d, _ := ls.delivery.(*orderedDelivery)
-	return d
 }
+
+func (d *orderedDelivery) partitionsAdded() { d.active = activePartitions{} }
 
 // beginIdleGrant returns the idle part of a member's next grant, or nil if the grant cannot have one.
 func (d *orderedDelivery) beginIdleGrant(h host.Group, req *call.Grant, allowed *allowance, t *terms) *call.IdleGrant {
@@ -123,7 +121,7 @@ func (d *orderedDelivery) beginIdleGrant(h host.Group, req *call.Grant, allowed 
 	if !req.Incremental.On || allowed.of(0) == 0 || t.probing {
 		return nil
 	}
-	isIdle := func(p model.Partition) bool { return d.at(p).isIdle(&d.st.partitions[p]) }
+	isIdle := func(p model.Partition) bool { return d.at(p).isIdle(d.noted(p)) }
 	active := d.activeByOwner()[req.Member]
 	if len(active) == len(d.ownedBy(req.Member)) && !slices.ContainsFunc(active, isIdle) {
 		return nil
@@ -150,7 +148,7 @@ func (d *orderedDelivery) auditActive(a *audit.Report) {
 		return
 	}
 	for p := range d.st.partitions {
-		part := &d.st.partitions[p]
+		part := d.noted(model.Partition(p))
 		if _, isActive := slices.BinarySearch(d.active.byOwner[part.owner], model.Partition(p)); isActive {
 			continue
 		}

@@ -90,12 +90,5 @@ func (d *orderedDelivery) auditLeases(a *audit.Report) {
 }
 
 func (d *sharedDelivery) auditLeases(a *audit.Report) {
-	for p := range d.st.partitions {
-		slots := d.st.partitions[p].slots
-		for i := range slots {
-			if slots[i].expires() {
-				a.Deadline("a shared lease", slots[i].deadline, proposeRetry)
-			}
-		}
-	}
+	a.Deadline("a shared lease", d.deadline(nil), proposeRetry)
 }

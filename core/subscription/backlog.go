@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -32,10 +33,8 @@ type partitionBacklog struct {
 	// ready counts the messages below the edge that any member may take. With key order
 	// only the first message of each key counts.
 	ready uint64
-	// takers has, by slot, the session that may take the message: 0 for any, blocked for
-	// none. It is nil if every slot is leased.
-	takers []uint64
-	heads  intervals // with key order, the messages that ready counts, except suspects
+	keys  lease.Availability // the zero value without key order, or if every tracked message is leased
+	heads intervals          // with key order, the messages that ready counts, except suspects
 }
 
 // member returns a session's summary, which is zero if it holds no lease.
@@ -57,15 +56,15 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 	if b := d.summary; b != nil && b.applied == d.m.lead.applied && b.attempts == t.attempts && now < b.expires {
 		return b
 	}
-	b := &backlog{applied: d.m.lead.applied, attempts: t.attempts, expires: d.st.nextRedelivery(now),
+	b := &backlog{applied: d.m.lead.applied, attempts: t.attempts, expires: d.nextRedelivery(now),
 		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.partitions)),
 		suspects: map[place]bool{}}
 	for i := range d.st.partitions {
-		part := &d.st.partitions[i]
+		part := d.noted(model.Partition(i))
 		switch leased := b.addLeases(part, t); {
 		case !d.st.keyed:
 			b.addUnordered(part, model.Partition(i), now, t)
-		case leased < len(part.slots):
+		case leased < part.leases.Len():
 			b.addKeyed(part, model.Partition(i), now, t)
 		}
 	}
@@ -74,46 +73,44 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 }
 
 // addLeases counts a partition's leases by member and returns their number.
-func (b *backlog) addLeases(p *partition, t *terms) (leased int) {
+func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
 	var mb *memberBacklog
 	var session uint64
-	for i := range p.slots {
-		s := &p.slots[i]
-		if !s.out() {
-			continue
-		}
-		if s.session != session {
-			if session, mb = s.session, b.members[s.session]; mb == nil {
+	for l := range p.timedLeases() {
+		if l.Session != session {
+			session = l.Session
+			mb = b.members[session]
+			if mb == nil {
 				mb = &memberBacklog{}
 				b.members[session] = mb
 			}
-			mb.isolated = mb.isolated || p.failure(s.offset).suspect(t)
+			mb.isolated = mb.isolated || p.isSuspect(p.failure(l.From), t)
 		}
-		if mb.since == 0 || s.since < mb.since {
-			mb.since = s.since
+		if mb.since == 0 || l.Since < mb.since {
+			mb.since = l.Since
 		}
-		mb.leased += s.count()
-		mb.bytes += uint64(s.bytes) * s.count()
-		leased += int(s.count())
+		mb.leased += l.Count()
+		mb.bytes += uint64(l.Bytes) * l.Count()
+		leased += int(l.Count())
 	}
 	b.leased += uint64(leased)
 	return leased
 }
 
-func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, t *terms) {
+func (b *backlog) addUnordered(p notedPartition, n model.Partition, now model.Mono, t *terms) {
 	edge, ready := p.edge(), &b.partitions[n].ready
 	// Messages that came back without an attempt have neither a slot nor a failure.
-	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(p.tracked())
+	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(p.leases.Len())
 	for i := range p.failed {
 		f := &p.failed[i]
 		// An operator can skip a message that no pull has reached.
-		if _, leased := p.slotAt(f.offset); leased || f.offset >= edge {
+		if p.leases.IsLeased(f.offset) || f.offset >= edge {
 			continue
 		}
 		untracked--
 		if !p.withheld(f.offset, now, t) {
 			*ready++
-			if f.suspect(t) {
+			if p.isSuspect(f, t) {
 				b.suspects[place{n, f.offset}] = true
 			}
 		}
@@ -121,49 +118,54 @@ func (b *backlog) addUnordered(p *partition, n model.Partition, now model.Mono, 
 	*ready += min(untracked, p.windowRoom())
 }
 
-func (b *backlog) addKeyed(p *partition, n model.Partition, now model.Mono, t *terms) {
-	pb, takers := &b.partitions[n], p.staleHolders()
-	pb.takers = make([]uint64, len(p.slots))
-	for i := range p.slots {
-		s := &p.slots[i]
-		taker, seen := takers[s.key]
-		pb.takers[i] = taker
+func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, t *terms) {
+	pb := &b.partitions[n]
+	pb.keys = p.leases.Availability(func(o model.Offset) lease.Readiness {
 		switch {
-		case taker == blocked:
-		case s.out() || p.withheld(s.offset, now, t) || seen && p.failure(s.offset).suspect(t):
-			pb.takers[i] = blocked
-			takers.pass(s)
-		case taker != 0:
-			b.members[taker].keyReady = true
-		case p.failure(s.offset).suspect(t):
-			pb.ready++
-			b.suspects[place{n, s.offset}] = true
-			takers.note(s, blocked)
-		case !seen:
-			pb.ready++
-			pb.heads.push(s.offset)
-			takers.note(s, 0)
+		case p.withheld(o, now, t):
+			return lease.Withheld
+		case p.isSuspect(p.failure(o), t):
+			return lease.Isolated
 		}
+		return lease.Ready
+	})
+	pb.heads = intervalsOf(pb.keys.Heads)
+	pb.ready = pb.heads.within(0, noEnd) + uint64(len(pb.keys.Isolated))
+	for _, o := range pb.keys.Isolated {
+		b.suspects[place{n, o}] = true
+	}
+	for session := range pb.keys.Holders { // order: it only sets flags
+		b.members[session].keyReady = true
 	}
 }
 
 // withheld reports whether a message is delayed or is being dead-lettered.
-func (p *partition) withheld(o model.Offset, now model.Mono, t *terms) bool {
-	f := p.failure(o)
-	return f != nil && f.until > now || p.closed(o, t.attempts)
+func (p notedPartition) withheld(o model.Offset, now model.Mono, t *terms) bool {
+	return p.delayEnd(o) > now || p.closed(o, t.attempts)
+}
+
+// isSuspect reports whether a message has one attempt left and its previous attempt ended
+// without a nack. f may be nil. After a crash or an expired lease the cause is
+// unknown, so a suspect gets its last attempt in isolation. Probes need no isolation, because they use no attempt.
+func (p notedPartition) isSuspect(f *failure, t *terms) bool {
+	if !f.hasOneAttemptLeft(t) {
+		return false
+	}
+	// A share consumer's leases end with a backoff even if nobody has nacked them.
+	return p.delayEnd(f.offset) == 0 || (t.shareGroup && (f.cause == causeTimedOut || f.cause == causeMemberLost))
 }
 
 // windowRoom returns the number of further messages that a partition can track.
-func (p *partition) windowRoom() uint64 { return uint64(max(0, maxFailed-p.tracked()-len(p.failed))) }
+func (p *partition) windowRoom() uint64 {
+	return uint64(max(0, maxFailed-p.leases.Len()-len(p.failed)))
+}
 
 // unavailable lists, in ascending order, the unacknowledged messages that a session
 // cannot take.
-func (pb *partitionBacklog) unavailable(p *partition, session uint64, now model.Mono, t *terms) (out intervals) {
-	for i := range p.slots {
-		if pb.takers == nil || pb.takers[i] != 0 && pb.takers[i] != session {
-			out.push(p.slots[i].offset)
-			out[len(out)-1].to = p.slots[i].end()
-		}
+func (pb *partitionBacklog) unavailable(p notedPartition, session uint64, now model.Mono, t *terms) (out intervals) {
+	for r := range pb.keys.Unavailable(&p.leases, session) {
+		out.push(r.From)
+		out[len(out)-1].to = r.To
 	}
 	var withheld intervals
 	for _, f := range p.failed {
@@ -173,15 +175,6 @@ func (pb *partitionBacklog) unavailable(p *partition, session uint64, now model.
 	}
 	out.addAll(withheld, 0)
 	return out
-}
-
-// push adds an offset that lies above all the intervals.
-func (s *intervals) push(o model.Offset) {
-	if n := len(*s); n > 0 && (*s)[n-1].to == o {
-		(*s)[n-1].to++
-		return
-	}
-	*s = append(*s, interval{o, o + 1})
 }
 
 // isolates reports whether a member of a shared subscription must finish its messages

@@ -63,7 +63,6 @@ func (v *breakerCommand) apply(s *state) outcome {
 			break
 		}
 		sub.breaker.Close()
-		sub.resumedAt = s.clock.Aged
 		// What is still leased was delivered during the outage or before it.
 		sub.exemptDelivery = sub.deliveries
 		for _, end := range v.leased {
@@ -71,6 +70,7 @@ func (v *breakerCommand) apply(s *state) outcome {
 				sub.partitions[end.partition].exemptTo = end.offset
 			}
 		}
+		return outcome{changes: changes{id: v.id, resumedAt: s.clock.Aged}}
 	}
 	return outcome{}
 }
@@ -160,8 +160,9 @@ func (s scope) forceDeadLetter(h host.Group, t *terms) command {
 	if f.failures() < t.attempts || isLeased {
 		return nil
 	}
-	return &skipMessageCommand{id: s.st.id, at: *at, cause: causeBreaker, lastError: f.lastError(),
-		fence: s.st.partitions[at.partition].fence}
+	part := s.noted(at.partition)
+	return &skipMessageCommand{id: s.st.id, at: *at, cause: causeBreaker, lastError: part.lastError(at.offset),
+		fence: part.fence}
 }
 
 // syncBreaker updates the leader's memory after entries that may have changed the breaker or ended probes.
@@ -181,22 +182,18 @@ func (s scope) syncBreaker(h host.Group) {
 		if f == nil || f.failures() == p.Failures {
 			return true
 		}
-		if f.failedProbeOf == s.st.breaker.OpenedAt && s.st.blocksOthers(at) {
+		note := s.noted(p.Partition).notes.edit(p.Offset)
+		if note.failedProbeOf == s.st.breaker.OpenedAt && s.st.blocksOthers(at) {
 			s.ls.blocking = &at
 		}
-		f.failedProbeOf = s.st.breaker.OpenedAt
+		note.failedProbeOf = s.st.breaker.OpenedAt
 		return true
 	})
 }
 
 // blocksOthers reports whether later messages must wait for this one.
 func (s *subscription) blocksOthers(at place) bool {
-	if !s.shared() {
-		return true
-	}
-	part := &s.partitions[at.partition]
-	i, tracked := part.slotAt(at.offset)
-	return s.keyed && tracked && part.slots[i].key != keyless
+	return !s.shared() || s.partitions[at.partition].leases.HasKey(at.offset)
 }
 
 // delivered charges new leases to the breaker. With isProbe, the ranges have one message.

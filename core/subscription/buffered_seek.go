@@ -27,16 +27,6 @@ type seekedLeases struct {
 	until     model.Mono
 }
 
-// appendBuffered appends a partition's messages that buffering consumers still have to handle in key order.
-func (p *partition) appendBuffered(to []deliveredMessage, n model.Partition) []deliveredMessage {
-	for i := range p.slots {
-		if s := &p.slots[i]; s.buffered.on && s.expires() && s.key != keyless {
-			to = append(to, deliveredMessage{place{n, s.offset}, s.delivery})
-		}
-	}
-	return to
-}
-
 func (s *seekedLeases) add(messages []deliveredMessage, now model.Mono, t *terms) {
 	for _, m := range messages {
 		if s.unsettled == nil {

@@ -104,25 +104,6 @@ func TestExactlyOnceTellsARetryFromAStaleAckAfterAFailover(t *testing.T) {
 	_ = b.fails(&call.AckCursors{Target: target(), Member: "a", Offsets: at(0, 0)}, model.FailedPrecondition, "")
 }
 
-func TestEndedLeasesAreBoundedAndIndependentOfRuns(t *testing.T) {
-	whole := exactlyOnce{exactlyOnceSetting: exactlyOnceSetting{on: true}}
-	split := whole
-	for delivery := uint64(1); delivery <= maxEndedLeases+2; delivery++ {
-		whole.record(endedLease{delivery: delivery, interval: interval{0, 3}})
-		for _, o := range []model.Offset{2, 0, 1} {
-			split.record(endedLease{delivery: delivery, interval: interval{o, o + 1}})
-		}
-		whole.trim()
-		split.trim()
-	}
-	if len(whole.ended) != maxEndedLeases || !slices.Equal(whole.ended, split.ended) {
-		t.Errorf("%d and %d ranges differ, or are not %d", len(whole.ended), len(split.ended), maxEndedLeases)
-	}
-	if whole.wasAckedBy(&returned{delivery: 2}) || !whole.wasAckedBy(&returned{delivery: 3, offset: 3}) {
-		t.Error("a forgotten lease must not be confirmed, and a known one must be")
-	}
-}
-
 func TestOnePerKeyWaitsForTheAckThroughAFailover(t *testing.T) {
 	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
 	pull := func(sequence uint64) *call.Delivered {

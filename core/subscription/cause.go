@@ -168,8 +168,7 @@ func (f *failure) record(why reason) {
 	if f.cause, f.text = why.cause, ""; f.exhausted(why.attempts) {
 		f.text = why.text
 	}
-	f.note, f.skippedBy = nil, ""
-	f.lastAt = why.at
+	f.skippedBy = ""
 	f.deferred = why.deferred
 	if why.deferred {
 		f.since = 0

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
+	"pgregory.net/rapid"
 )
 
 var samples = []command{
@@ -134,23 +134,25 @@ func TestRestoreRefusesBrokenState(t *testing.T) {
 			s.members = append(s.members, member{id: "a", static: true, joined: 1})
 		},
 		"out with nobody": func(s *subscription) {
-			s.partitions[0].slots, s.partitions[0].frontier = []slot{{offset: 2}}, 3
+			s.partitions[0].leases.Track(2, 0)
+			s.partitions[0].frontier = 3
 		},
 		"out with a session that ended": func(s *subscription) {
-			s.deliveries = 1
-			s.partitions[0].slots, s.partitions[0].frontier = []slot{{offset: 2, session: 2, delivery: 1}}, 3
+			s.deliveries, s.partitions[0].frontier = 1, 3
+			s.partitions[0].leases.Take(lease.Ranges{{From: 2, To: 3}}, &lease.Grant{Session: 2, Delivery: 1})
 		},
 		"out and acked": func(s *subscription) {
-			s.deliveries = 1
-			s.partitions[0].slots, s.partitions[0].frontier = []slot{{offset: 0, session: 1, delivery: 1}}, 3
+			s.deliveries, s.partitions[0].frontier = 1, 3
+			s.partitions[0].leases.Take(lease.Ranges{{From: 0, To: 1}}, &lease.Grant{Session: 1, Delivery: 1})
 		},
 		"out beyond the frontier": func(s *subscription) {
 			s.deliveries = 1
-			s.partitions[0].slots = []slot{{offset: 2, session: 1, delivery: 1}}
+			s.partitions[0].leases.Take(lease.Ranges{{From: 2, To: 3}}, &lease.Grant{Session: 1, Delivery: 1})
 		},
 		"key out before an earlier message of it": func(s *subscription) {
 			s.deliveries, s.keyed = 1, true
-			s.partitions[0].slots = []slot{{offset: 2, key: 7}, {offset: 3, key: 7, session: 1, delivery: 1}}
+			s.partitions[0].leases.Track(2, 0)
+			s.partitions[0].leases.Take(lease.Ranges{{From: 3, To: 4}}, &lease.Grant{Session: 1, Delivery: 1})
 			s.partitions[0].frontier = 4
 		},
 		"member number": func(s *subscription) { s.members[0].joined = 2 },

@@ -64,20 +64,13 @@ func (v *extendCommand) Code(c *wire.Codec) {
 func (v *nackCommand) applyWith(s *state, why reason) outcome {
 	out := v.nack.applyWith(s, why)
 	t := terms{minBackoff: v.minBackoff, maxBackoff: v.maxBackoff}
-	for _, f := range s.counted(v.nack, &out) {
-		f.notBefore = s.clock.Aged + model.Wall(t.backoff(f.attempts))
-	}
-	return out
-}
-
-// counted returns the failures that a nack has recorded when it was just applied.
-func (s *state) counted(nack failingCommand, out *outcome) (failures []*failure) {
-	for _, at := range failedIn(nack, out) {
-		if f := s.subscriptions[subscriptionOf(nack)].partitions[at.partition].failure(at.offset); f != nil {
-			failures = append(failures, f)
+	sub := s.subscriptions[subscriptionOf(v.nack)]
+	for _, at := range failedIn(v.nack, &out) {
+		if f := sub.partitions[at.partition].failure(at.offset); f != nil {
+			f.notBefore = s.clock.Aged + model.Wall(t.backoff(f.attempts))
 		}
 	}
-	return failures
+	return out
 }
 
 // failedIn returns the messages whose deliveries a command has ended. Some of them may be acked.
@@ -114,7 +107,7 @@ func (v *extendCommand) apply(s *state) outcome {
 		}
 		switch part := &sub.partitions[item.partition]; {
 		case sub.shared():
-			if i, err := sub.returned(&item); err == nil && i >= 0 {
+			if held, _ := sub.returned(&item); held.State.HasLease() {
 				leased.add(item.partition, item.offset)
 			}
 		case item.generation < part.fence:
@@ -126,7 +119,9 @@ func (v *extendCommand) apply(s *state) outcome {
 			part.extension = extension{part.fence, item.offset + 1, ends}
 		}
 	}
-	sub.update(leased, func(s *slot) { s.extended = ends })
+	for p, messages := range leased {
+		sub.partitions[p].leases.Extend(messages, ends)
+	}
 	return outcome{}
 }
 
@@ -154,8 +149,11 @@ func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack failin
 	delay time.Duration,
 ) {
 	t := m.nackTerms(h, id, delay)
-	for _, f := range m.state.counted(nack, out) {
-		f.until = h.Now().Add(t.backoff(f.attempts))
+	for _, at := range failedIn(nack, out) {
+		part := m.noted(m.state.subscriptions[id], at.partition)
+		if f := part.failure(at.offset); f != nil {
+			part.notes.edit(at.offset).until = h.Now().Add(t.backoff(f.attempts))
+		}
 	}
 }
 
@@ -172,8 +170,8 @@ func (m *Machine) finishExtend(h host.Group, w *wait, st *subscription, c *exten
 		c.by = 0
 		c.items = slices.DeleteFunc(c.items, func(item returned) bool {
 			part := &st.partitions[item.partition]
-			if i, ok := part.slotAt(item.offset); ok {
-				return part.slots[i].extended == 0
+			if st.shared() {
+				return part.leases.Find(item.offset).Until == 0
 			}
 			return !part.extended()
 		})
@@ -203,41 +201,51 @@ func (m *Machine) age(h host.Group) model.Wall {
 // resumeDelays replaces the notes of an earlier leadership with the recorded delays.
 func (m *Machine) resumeDelays(h host.Group, st *subscription) {
 	for p := range st.partitions {
-		part := &st.partitions[p]
+		part := m.noted(st, model.Partition(p))
 		for i := range part.failed {
 			f := &part.failed[i]
-			f.note, f.failedProbeOf = nil, 0
-			if f.until = 0; f.notBefore != 0 {
-				f.until = m.untilAge(h, f.notBefore)
+			note := part.notes.edit(f.offset)
+			*note = failureNote{offset: f.offset, lastAt: note.lastAt}
+			if f.notBefore != 0 {
+				note.until = m.untilAge(h, f.notBefore)
 			}
 		}
 	}
 }
 
+// delayEnd returns when a message's redelivery delay ends, or 0 if it has had none since its last attempt.
+func (p notedPartition) delayEnd(o model.Offset) model.Mono {
+	until := p.notes.find(o).until
+	if until == 0 || p.isAcked(o) {
+		return 0
+	}
+	return until
+}
+
 // delayedFrom returns the first offset whose redelivery delay has not ended, or noEnd.
-func (p *partition) delayedFrom(now model.Mono) model.Offset {
-	for i := range p.failed {
-		if p.failed[i].until > now {
-			return p.failed[i].offset
+func (p notedPartition) delayedFrom(now model.Mono) model.Offset {
+	for i := range p.notes.failures {
+		if note := &p.notes.failures[i]; note.until > now && !p.isAcked(note.offset) {
+			return note.offset
 		}
 	}
 	return noEnd
 }
 
 // nextRedelivery returns when the next redelivery delay ends.
-func (s *subscription) nextRedelivery(now model.Mono) model.Mono {
+func (s scope) nextRedelivery(now model.Mono) model.Mono {
 	at := model.Never
-	for p := range s.partitions {
-		at = min(at, s.partitions[p].nextRedelivery(now))
+	for p := range s.st.partitions {
+		at = min(at, s.noted(model.Partition(p)).nextRedelivery(now))
 	}
 	return at
 }
 
-func (p *partition) nextRedelivery(now model.Mono) model.Mono {
+func (p notedPartition) nextRedelivery(now model.Mono) model.Mono {
 	at := model.Never
-	for i := range p.failed {
-		if until := p.failed[i].until; until > now {
-			at = min(at, until)
+	for i := range p.notes.failures {
+		if note := &p.notes.failures[i]; now < note.until && note.until < at && !p.isAcked(note.offset) {
+			at = note.until
 		}
 	}
 	return at
@@ -248,7 +256,7 @@ func (s *subscription) hasTimers() bool {
 	return slices.ContainsFunc(s.partitions, func(p partition) bool {
 		return p.extension != extension{} ||
 			slices.ContainsFunc(p.failed, func(f failure) bool { return f.notBefore != 0 }) ||
-			slices.ContainsFunc(p.slots, func(s slot) bool { return s.extended != 0 || s.detached })
+			p.leases.NeedsDetached()
 	})
 }
 
@@ -262,12 +270,6 @@ func (s *subscription) codeTimers(c *wire.Codec) {
 		for i := range part.failed {
 			wire.Int(c, &part.failed[i].notBefore)
 		}
-		for i := range part.slots {
-			for range part.slots[i].count() {
-				wire.Int(c, &part.slots[i].extended)
-				c.Bool(&part.slots[i].detached)
-				wire.Uint(c, &part.slots[i].ack)
-			}
-		}
+		part.leases.CodeDetached(c)
 	}
 }

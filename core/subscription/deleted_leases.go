@@ -12,7 +12,7 @@ import (
 // keepLeases takes the messages that members hold out of a pull's skips and passes. The cursor then stops at the
 // first such message, and the rest of a skip becomes passes. It returns those, which no outcome of the entry reports.
 func (l *leasePlan) keepLeases(p *leasePull) (skipped []call.Range) {
-	if !l.sub.keyed || len(p.skips)+len(p.passes) == 0 {
+	if !l.st.keyed || len(p.skips)+len(p.passes) == 0 {
 		return nil
 	}
 	held := map[model.Partition]intervals{}
@@ -29,7 +29,7 @@ func (l *leasePlan) keepLeases(p *leasePull) (skipped []call.Range) {
 		}
 	}
 	for i, skip := range p.skips {
-		kept, part := heldOf(skip.partition), &l.sub.partitions[skip.partition]
+		kept, part := heldOf(skip.partition), &l.st.partitions[skip.partition]
 		if len(kept) == 0 || kept[0].from >= skip.offset {
 			continue
 		}
@@ -47,10 +47,9 @@ func (l *leasePlan) keepLeases(p *leasePull) (skipped []call.Range) {
 
 // held returns the messages of a partition that sessions hold, or that earlier pulls of the entry may take.
 func (l *leasePlan) held(n model.Partition) (out intervals) {
-	slots := l.sub.partitions[n].slots
-	for i := range slots {
-		if slots[i].out() && (!slots[i].detached || slots[i].buffered.on) {
-			out.add(interval{slots[i].offset, slots[i].end()})
+	for held := range l.st.partitions[n].leases.Leases() {
+		if !held.Policy.OutlivesSession || held.Policy.SurvivesRecall {
+			out.add(interval{held.From, held.To})
 		}
 	}
 	for _, span := range l.spans {

@@ -40,8 +40,13 @@ type delivery interface {
 	extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error)
 	// report takes a member's report, and returns the partitions of its assignment.
 	report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition
-	// seeked follows an entry that moved cursors.
-	seeked(t *terms)
+	// seeked follows an entry that moved cursors. Consumers that do not learn of it still have the unfinished messages.
+	seeked(h host.Group, unfinished []deliveredMessage, t *terms)
+	// lapsed follows an entry that counted the attempts of leases which Apply does not know of.
+	lapsed(c *lapseCommand, out *outcome, nacked bool)
+	// partitionChanged and partitionsAdded follow entries that change partitions without a new generation.
+	partitionChanged(p model.Partition)
+	partitionsAdded()
 
 	// deadline returns when expire or assign next has work.
 	deadline(t *terms) model.Mono
@@ -88,18 +93,23 @@ type partitionStatus struct {
 
 // scope is what both modes work on.
 type scope struct {
-	m  *Machine
-	st *subscription
-	ls *leadSubscription
+	m     *Machine
+	st    *subscription
+	ls    *leadSubscription
+	notes *subscriptionNotes
+}
+
+func (m *Machine) scope(st *subscription) scope {
+	return scope{m, st, m.lead.subscription(st.id), m.notes.of(st.id)}
 }
 
 // delivery returns a subscription's mode, which it creates on first use.
 func (m *Machine) delivery(st *subscription) delivery {
 	ls := m.lead.subscription(st.id)
 	if ls.delivery == nil && st.shared() {
-		ls.delivery = &sharedDelivery{scope: scope{m, st, ls}, workers: bySession[competing]{}}
+		ls.delivery = &sharedDelivery{scope: m.scope(st), workers: bySession[competing]{}}
 	} else if ls.delivery == nil {
-		ls.delivery = &orderedDelivery{scope: scope{m, st, ls}, runs: bySession[orderedSession]{}, settleAt: model.Never}
+		ls.delivery = &orderedDelivery{scope: m.scope(st), runs: bySession[orderedSession]{}, settleAt: model.Never}
 	}
 	return ls.delivery
 }

@@ -67,7 +67,7 @@ func (v *discardCommand) apply(s *state) outcome {
 func (p *partition) isDiscardable(o model.Offset, attempts uint32) bool {
 	mv := p.letters.move
 	isMoving := mv != nil && !mv.void && mv.offset == o
-	return !isMoving && !p.isLeased(o) && p.failure(o).exhausted(attempts)
+	return !isMoving && !p.leases.IsLeased(o) && p.failure(o).exhausted(attempts)
 }
 
 // discardExhausted proposes to drop the exhausted messages, unless such an entry is under way.

@@ -220,7 +220,7 @@ func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedF
 		if pb.ready == 0 && !b.member(mb.joined).keyReady {
 			continue
 		}
-		shut := pb.unavailable(part, mb.joined, h.Now(), t)
+		shut := pb.unavailable(d.noted(model.Partition(p)), mb.joined, h.Now(), t)
 		o, ok := part.opening(model.Partition(p), shut, interval{part.cursor, part.edge()})
 		if ok && granted.misses(o.Partition, o.From) {
 			return true

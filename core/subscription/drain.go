@@ -41,7 +41,7 @@ func (m *Machine) noteDrain(h host.Group, st *subscription, s *session, req *cal
 	c := &returnCommand{id: st.id, limit: maxFailed}
 	for i, o := range d.Unstarted {
 		item := returned{o.Partition, req.Generation, o.Offset, d.Deliveries[i]}
-		if at, _ := st.returned(&item); at >= 0 && st.partitions[o.Partition].slots[at].session == s.joined {
+		if held, _ := st.returned(&item); held.Session == s.joined {
 			c.items = append(c.items, item)
 		}
 	}

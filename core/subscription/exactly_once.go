@@ -1,21 +1,15 @@
 package subscription
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // With exactly-once delivery, the response to an ack, a nack or an extension lists the messages for which it failed.
-// An ack of a message that is already acked is either a retry, which must succeed, or comes from a consumer whose lease
-// had ended, and must fail. The state tells them apart by the leases that ended without an ack, which are rare.
-
-// maxEndedLeases bounds the ranges in exactlyOnce.ended.
-const maxEndedLeases = 4096
+// A lease.Ledger tells a repeated request from one whose lease had ended.
 
 // exactlyOnceSetting is the subscription's setting as of a catalog version. Lease entries carry its changes, so it
 // applies from the next delivery on.
@@ -27,31 +21,11 @@ type exactlyOnceSetting struct {
 // exactlyOnce is a subscription's replicated state for exactly-once delivery.
 type exactlyOnce struct {
 	exactlyOnceSetting
-	// ended is sorted by compareEnded. Ranges that could be joined are, so it does not depend on how runs are split.
-	ended []endedLease
-	// forgotten is the last delivery that was dropped from ended. Any lease up to it may have ended.
-	forgotten uint64
-	// isShared says that a share consumer has pulled. Its acks need ended too, whatever the setting.
-	isShared bool
+	hasConfirmed bool // a pull has had lease.Policy.Confirmed
+	ledger       lease.Ledger
 }
 
-// endedLease is a range of one delivery that ended without an ack.
-type endedLease struct {
-	delivery  uint64
-	partition model.Partition
-	interval
-	// settled says that its own consumer has nacked the message, or has acked it without effect.
-	settled bool
-}
-
-func compareEnded(a, b endedLease) int {
-	return cmp.Or(cmp.Compare(a.delivery, b.delivery), cmp.Compare(a.partition, b.partition), cmp.Compare(a.from, b.from))
-}
-
-func (l *endedLease) continuesWith(next *endedLease) bool {
-	return l.delivery == next.delivery && l.partition == next.partition && l.to == next.from &&
-		l.settled == next.settled
-}
+func (e *exactlyOnce) needsLedger() bool { return e.on || e.hasConfirmed }
 
 // exactlyOnceChange returns the setting if the state does not have it yet, and otherwise the zero value.
 func (d *sharedDelivery) exactlyOnceChange(h host.Group) exactlyOnceSetting {
@@ -73,52 +47,14 @@ func (e *exactlyOnce) update(setting exactlyOnceSetting) {
 	if !setting.on && setting.changed <= e.changed {
 		return
 	}
-	if setting.on != e.on && !e.isShared {
-		e.ended, e.forgotten = nil, 0
+	if setting.on != e.on && !e.hasConfirmed {
+		e.ledger = lease.Ledger{}
 	}
 	e.exactlyOnceSetting = setting
 }
 
-// record adds a lease that has ended. The command must call trim after its last one.
-func (e *exactlyOnce) record(l endedLease) {
-	if (!e.on && !e.isShared) || l.delivery <= e.forgotten {
-		return
-	}
-	i, _ := slices.BinarySearchFunc(e.ended, l, compareEnded)
-	from, to := i, i
-	if i > 0 && e.ended[i-1].continuesWith(&l) {
-		l.from, from = e.ended[i-1].from, i-1
-	}
-	if i < len(e.ended) && l.continuesWith(&e.ended[i]) {
-		l.to, to = e.ended[i].to, i+1
-	}
-	e.ended = slices.Replace(e.ended, from, to, l)
-}
-
-// trim forgets the oldest deliveries beyond the limit.
-func (e *exactlyOnce) trim() {
-	if excess := len(e.ended) - maxEndedLeases; excess > 0 {
-		e.forgotten = e.ended[excess-1].delivery
-		e.ended = slices.DeleteFunc(e.ended, func(l endedLease) bool { return l.delivery <= e.forgotten })
-	}
-}
-
-// find returns the record of a lease, or nil.
-func (e *exactlyOnce) find(r *returned) *endedLease {
-	next := endedLease{delivery: r.delivery, partition: r.partition, interval: interval{from: r.offset + 1}}
-	i, _ := slices.BinarySearchFunc(e.ended, next, compareEnded)
-	if i == 0 {
-		return nil
-	}
-	if l := &e.ended[i-1]; l.delivery == r.delivery && l.partition == r.partition && r.offset < l.to {
-		return l
-	}
-	return nil
-}
-
-// wasAckedBy reports whether a delivery is known to be the last one of a message that is acked.
-func (e *exactlyOnce) wasAckedBy(r *returned) bool {
-	return r.delivery > e.forgotten && e.find(r) == nil
+func (e *exactlyOnce) outcomeOf(r *returned) lease.Outcome {
+	return e.ledger.Outcome(r.delivery, r.partition, r.offset)
 }
 
 // ackExactlyOnce passes the messages whose named leases last to apply, and returns what it cannot confirm.
@@ -131,12 +67,12 @@ func (s *subscription) ackExactlyOnce(
 	for _, l := range leases {
 		for o := l.from; o < l.to; o++ {
 			r := returned{partition: l.partition, offset: o, delivery: l.delivery}
-			i, isTracked := part.slotAt(o)
+			held := part.leases.Find(o)
 			switch {
-			case isTracked && part.slots[i].out() && part.slots[i].delivery == l.delivery:
+			case held.State.HasLease() && held.Delivery == l.delivery:
 				item.ahead.addOne(o)
 				current = append(current, r)
-			case !part.isAcked(o) || !s.exactlyOnce.wasAckedBy(&r):
+			case !part.isAcked(o) || s.exactlyOnce.outcomeOf(&r) != lease.NotEnded:
 				refused = append(refused, r.refusal(call.RefusedEnded))
 			}
 		}
@@ -147,7 +83,7 @@ func (s *subscription) ackExactlyOnce(
 			continue
 		}
 		why := call.RefusedThrottled
-		if i, ok := part.slotAt(r.offset); ok && part.slots[i].ack == ackHeld {
+		if part.leases.Find(r.offset).State == lease.Held {
 			why = call.RefusedUnordered
 		}
 		refused = append(refused, r.refusal(why))
@@ -158,32 +94,31 @@ func (s *subscription) ackExactlyOnce(
 // confirmsNack reports whether a nack that was just applied with the given outcome, or an earlier try of it, has
 // ended its lease. After its own ack, a nack is no error either.
 func (s *subscription) confirmsNack(r *returned, err *model.Error) bool {
-	if l := s.exactlyOnce.find(r); l != nil {
-		return l.settled
+	known := s.exactlyOnce.outcomeOf(r)
+	if known == lease.Settled {
+		return true
 	}
-	if err != nil {
+	if known == lease.Lost || err != nil {
 		return false
 	}
-	return !s.partitions[r.partition].isAcked(r.offset) || s.exactlyOnce.wasAckedBy(r)
+	return !s.partitions[r.partition].isAcked(r.offset) || known == lease.NotEnded
 }
 
 // confirmsExtension reports whether the extension of a lease that is not out is no error. That is so if it has crossed
 // its consumer's own ack or nack. Python's library would otherwise finish the message twice, and then run two messages
 // of its key at once.
 func (s *subscription) confirmsExtension(r *returned, err *model.Error) bool {
-	if l := s.exactlyOnce.find(r); l != nil {
-		return l.settled
-	}
-	return err == nil && s.exactlyOnce.wasAckedBy(r)
+	known := s.exactlyOnce.outcomeOf(r)
+	return known == lease.Settled || (known == lease.NotEnded && err == nil)
 }
 
 // checkNotSettledByOthers refuses a nack or an extension of an acked message if its lease had expired before. A share
 // consumer would otherwise be told that its reject or its renewal has taken effect.
 func (s *subscription) checkNotSettledByOthers(r *returned) *model.Error {
-	if !s.exactlyOnce.isShared || s.exactlyOnce.on { // the latter lists such messages instead
+	if !s.exactlyOnce.hasConfirmed || s.exactlyOnce.on { // the latter lists such messages instead
 		return nil
 	}
-	if l := s.exactlyOnce.find(r); l == nil || l.settled || !s.partitions[r.partition].isAcked(r.offset) {
+	if s.exactlyOnce.outcomeOf(r) != lease.Lost || !s.partitions[r.partition].isAcked(r.offset) {
 		return nil
 	}
 	return s.overtaken(r.partition, r.offset, r.generation)
@@ -201,13 +136,5 @@ func codeExactlyOnceSetting(c *wire.Codec, s *exactlyOnceSetting) {
 
 func (e *exactlyOnce) code(c *wire.Codec) {
 	codeExactlyOnceSetting(c, &e.exactlyOnceSetting)
-	wire.Uint(c, &e.forgotten)
-	c.Bool(&e.isShared)
-	wire.Slice(c, &e.ended, func(c *wire.Codec, l *endedLease) {
-		wire.Uint(c, &l.delivery)
-		wire.Uint(c, &l.partition)
-		wire.Uint(c, &l.from)
-		wire.Uint(c, &l.to)
-		c.Bool(&l.settled)
-	})
+	e.ledger.Code(c, &e.hasConfirmed)
 }

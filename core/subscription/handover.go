@@ -151,7 +151,8 @@ func (s *lastSeek) observe(h group.Host, c command) {
 }
 
 // seeked puts up a barrier for the latest seek, if the subscription has had one.
-func (d *sharedDelivery) seeked(t *terms) {
+func (d *sharedDelivery) seeked(h host.Group, unfinished []deliveredMessage, t *terms) {
+	d.seekedLeases.add(unfinished, h.Now(), t)
 	if !d.st.keyed || d.m.lastSeek.state == noSeek {
 		return
 	}

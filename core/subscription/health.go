@@ -87,11 +87,11 @@ func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (cal
 		return call.Obstacle{Kind: call.ObstacleLimit, Limit: limitNames[l]}, s.m.explain(l, part, t)
 	}
 	// The gateways of cluster version 1 treat any text as an error.
-	f := part.failure(part.cursor)
-	if f == nil || f.until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
+	until := s.noted(p).delayEnd(part.cursor)
+	if until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
 		return call.Obstacle{}, ""
 	}
-	delay := f.until.Sub(h.Now())
+	delay := until.Sub(h.Now())
 	return call.Obstacle{Kind: call.ObstacleDelay, Delay: delay}, call.DelayPrefix + delay.String()
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -31,7 +32,7 @@ func (d *sharedDelivery) looksAhead(c *competing, mb memberBacklog, now model.Mo
 // that reach them, and sorts the pull's own spans so that they can fill the remaining room.
 func (l *leasePlan) preferHeads(p *leasePull) (heads []leaseSpan, n uint64) {
 	for _, span := range p.spans {
-		part, o := &l.sub.partitions[span.partition], span.from
+		part, o := &l.st.partitions[span.partition], span.from
 		edge := part.edge()
 		for ; o < span.to && n < p.messages; o++ {
 			if !l.claimHead(span.partition, o, edge, span.keys[o-span.from]) {
@@ -53,7 +54,7 @@ func (l *leasePlan) preferHeads(p *leasePull) (heads []leaseSpan, n uint64) {
 }
 
 func (l *leasePlan) isNew(span leaseSpan) int {
-	if span.from < l.sub.partitions[span.partition].edge() {
+	if span.from < l.st.partitions[span.partition].edge() {
 		return 0
 	}
 	return 1
@@ -61,7 +62,7 @@ func (l *leasePlan) isNew(span leaseSpan) int {
 
 // claimHead reports whether a message is a head that no earlier pull of the entry takes.
 func (l *leasePlan) claimHead(n model.Partition, o, edge model.Offset, key uint32) bool {
-	part := &l.sub.partitions[n]
+	part := &l.st.partitions[n]
 	if l.claimed == nil {
 		l.claimed, l.keys = map[place]bool{}, map[model.Partition]map[uint32]bool{}
 	}
@@ -72,13 +73,11 @@ func (l *leasePlan) claimHead(n model.Partition, o, edge model.Offset, key uint3
 		if !l.backlog.partitions[n].heads.has(o) {
 			return false
 		}
-	case key != keyless:
+	case key != lease.NoKey:
 		keys := l.keys[n]
 		if keys == nil {
 			keys = map[uint32]bool{}
-			for i := range part.slots {
-				keys[part.slots[i].key] = true
-			}
+			part.addKeys(interval{0, noEnd}, keys)
 			l.keys[n] = keys
 		}
 		if keys[key] {

@@ -42,6 +42,7 @@ type Machine struct {
 	// lastAsk numbers asks of other groups over all leaderships of this replica.
 	lastAsk  uint64
 	lastSeek lastSeek
+	notes    notes
 
 	deadLetters [len(causeNames)]uint64 // completed by this replica as the leader
 
@@ -73,7 +74,8 @@ func New(config Config) *Machine {
 	}
 	groups := consumergroup.New(consumergroup.Config{MaxMembers: config.MaxMembers, Waiting: config.Waiting,
 		StateBytes: config.GroupBytes})
-	return &Machine{config: config, groups: groups, state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
+	return &Machine{config: config, groups: groups, notes: notes{},
+		state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
 }
 
 // wait is a request held until something happens.
@@ -98,7 +100,8 @@ type wait struct {
 	results []call.AckResult
 	items   []ackItem
 	places  []int
-	skipped []call.Range // by a shared delivery, beyond the cursor; see keepLeases
+	skipped []call.Range    // by a shared delivery, beyond the cursor; see keepLeases
+	shared  *sharedDelivery // of a delivery that waits for a lease entry
 }
 
 // said is an answer out of a leader's memory.
@@ -122,6 +125,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.lastSeek.observe(h, cmd.command)
 	m.state.clock.Move(cmd.at, cmd.untrusted)
 	out := cmd.command.apply(&m.state)
+	m.notes.update(&m.state, &out.changes)
 	if m.lead == nil {
 		return
 	}
@@ -145,10 +149,14 @@ func (m *Machine) Restore(snapshot []byte) error {
 	}
 	m.weight = weight{bytes: len(snapshot)}
 	m.lastSeek.state = seekInSnapshot
-	return m.state.decode(snapshot, func(groups []byte) error {
+	err := m.state.decode(snapshot, func(groups []byte) error {
 		m.weight.bytes -= len(groups)
 		return m.groups.Restore(groups)
 	})
+	if err == nil {
+		m.notes = notes{}
+	}
+	return err
 }
 
 // LeaderStart implements group.Machine. Every member gets its session timeout in full.
@@ -167,8 +175,8 @@ func (m *Machine) LeaderStart(given group.Host) {
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
 		ls.gate.Sync(&st.breaker, h.Now())
-		if st.resumedAt != 0 {
-			ls.health.Resumed(h.Now().Add(time.Duration(st.resumedAt - m.age(h))))
+		if resumedAt := m.notes.of(id).resumedAt; resumedAt != 0 {
+			ls.health.Resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
 		}
 	}
 	for _, id := range m.state.ids() {

@@ -48,10 +48,7 @@ func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.M
 func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
 	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
 		t := m.terms(h, id)
-		m.delivery(st).seeked(&t)
-		if shared, ok := m.delivery(st).(*sharedDelivery); ok {
-			shared.seekedLeases.add(out.buffered, h.Now(), &t)
-		}
+		m.delivery(st).seeked(h, out.unfinished, &t)
 		ls := m.lead.subscription(id)
 		ls.health.Reset()
 		ls.gate.ForgetProbes()

@@ -14,21 +14,13 @@ import (
 // This file connects core/internal/health to the coordinator, and collects the facts of a diagnosis.
 
 const (
-	// Only the first notedFailures failed messages of a partition keep a note, with at most maxNoteBytes of the error.
+	// Only the first notedFailures failed messages of a partition keep a report, with at most maxNoteBytes of the error.
 	notedFailures = 16
 	maxNoteBytes  = 300
 
 	// repeatedAttempts is the count from which a diagnosis prefers a failed message to earlier ones.
 	repeatedAttempts = 3
 )
-
-// failureNote is the leader's note of a message's last failure.
-type failureNote struct {
-	member model.MemberID
-	text   string
-}
-
-func (m *Machine) scope(st *subscription) scope { return scope{m, st, m.lead.subscription(st.id)} }
 
 func (s scope) observe(h host.Group) {
 	d := s.m.delivery(s.st)
@@ -70,7 +62,7 @@ func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
 
 // observeFailures takes a nack or an expiry that was just applied.
 func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcome) {
-	var nack failureNote
+	var nack failureReport
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
 		nack.member = p.waits[0].holder
@@ -79,7 +71,7 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 		}
 	}
 	for _, at := range failedIn(c, out) {
-		part := &s.st.partitions[at.partition]
+		part := s.noted(at.partition)
 		f := part.failure(at.offset)
 		if f == nil || f.deferred {
 			continue
@@ -89,10 +81,10 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 			note.member = s.st.nameOf(first.Holder)
 		}
 		if part.failedAt(at.offset) < notedFailures {
-			f.note = &note
+			part.notes.edit(at.offset).report = &note
 		}
 		if len(part.failed) > notedFailures {
-			part.failed[notedFailures].note = nil
+			part.notes.edit(part.failed[notedFailures].offset).report = nil
 		}
 		s.ls.health.Failed(h.Now(), health.Failure{
 			PartitionOffset: call.PartitionOffset{Partition: at.partition, Offset: at.offset},
@@ -146,7 +138,7 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 		}
 	}
 	for i := range d.Cursors {
-		p, part := model.Partition(i), &s.st.partitions[i]
+		p, part := model.Partition(i), s.noted(model.Partition(i))
 		facts := s.ls.health.Describe(now, p)
 		facts.AckedAhead = part.ackedAhead()
 		if s.st.shared() {
@@ -162,7 +154,8 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 		}
 		if f := part.failure(part.cursor); f != nil {
 			facts.Deferred = f.deferred
-			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(f.until))) // nobody could have pulled it during its delay
+			// Nobody could have pulled it during its delay.
+			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(part.delayEnd(part.cursor))))
 		}
 		d.Cursors[i].Health = facts
 		for _, sequence := range part.letters.next {
@@ -172,7 +165,7 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 }
 
 // describeFailed returns the first message that has failed repeatedly, or else the first that has failed.
-func (s scope) describeFailed(p *partition, now model.Mono, age model.Wall) call.FailedMessage {
+func (s scope) describeFailed(p notedPartition, now model.Mono, age model.Wall) call.FailedMessage {
 	var first, repeated *failure
 	for i := 0; i < len(p.failed) && repeated == nil; i++ {
 		f := &p.failed[i]
@@ -189,9 +182,10 @@ func (s scope) describeFailed(p *partition, now model.Mono, age model.Wall) call
 		return call.FailedMessage{}
 	}
 	out := call.FailedMessage{Present: true, Offset: f.offset, Attempts: f.attempts, Cause: causeNames[f.cause]}
-	out.For = s.ls.health.FailingFor(now, f.failingFor(age), time.Duration(age-f.lastAt))
-	if f.note != nil {
-		out.Member, out.Error = f.note.member, f.note.text
+	note := p.notes.find(f.offset)
+	out.For = s.ls.health.FailingFor(now, f.failingFor(age), time.Duration(age-note.lastAt))
+	if note.report != nil {
+		out.Member, out.Error = note.report.member, note.report.text
 	}
 	return out
 }
@@ -247,31 +241,29 @@ func (d *orderedDelivery) leasedEnds() (ends []place) {
 }
 
 func (d *sharedDelivery) firstLease(p model.Partition) health.Lease {
-	slots := d.st.partitions[p].slots
-	for i := range slots {
-		if s := &slots[i]; s.expires() {
-			return health.Lease{Holder: s.session, Offset: s.offset, Since: s.since}
+	for l := range d.noted(p).timedLeases() {
+		if l.State.Expires() {
+			return health.Lease{Holder: l.Session, Offset: l.From, Since: l.Since}
 		}
 	}
 	return health.Lease{}
 }
 
 func (d *sharedDelivery) leaseOf(at place) health.Lease {
-	part := &d.st.partitions[at.partition]
-	i, tracked := part.slotAt(at.offset)
-	if !tracked || !part.slots[i].out() {
+	part := d.noted(at.partition)
+	held := part.leases.Find(at.offset)
+	if !held.State.HasLease() {
 		return health.Lease{}
 	}
-	return health.Lease{Holder: part.slots[i].session, Offset: at.offset, Since: part.slots[i].since}
+	return health.Lease{Holder: held.Session, Offset: at.offset, Since: part.notes.timers.Since(at.offset)}
 }
 
 func (d *sharedDelivery) oldestLease() model.Mono {
 	oldest := model.Never
 	for p := range d.st.partitions {
-		slots := d.st.partitions[p].slots
-		for i := range slots {
-			if slots[i].expires() {
-				oldest = min(oldest, slots[i].since)
+		for l := range d.noted(model.Partition(p)).timedLeases() {
+			if l.State.Expires() {
+				oldest = min(oldest, l.Since)
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved
 		if order.headsOnly {
 			shut = pb.heads.holes(part.cursor, edge)
 		} else {
-			shut = pb.unavailable(part, holder, h.Now(), t)
+			shut = pb.unavailable(d.noted(n), holder, h.Now(), t)
 		}
 		if reserved != nil {
 			shut.addAll(reserved[i], 0)

@@ -59,14 +59,14 @@ type recordedRange struct {
 type partitionMemory struct {
 	fence     model.Generation
 	owner     model.MemberID
-	delivered model.Offset // end of what was ever handed out, never below the cursor
-	leased    model.Offset // end of what is out: what came back lies above it
-	backFrom  model.Offset // of what an earlier leader gave, this and all above it came back; noEnd: nothing did
-	leases    []lease      // of what is out, by end
-	lapsing   bool         // the end of one is under way
-	position  model.Offset // where pulls with a sequence go on; below the cursor: at it
-	handover  handover     // while there is one, the partition gets no more grants
-	inherited bool         // an earlier leader delivered who knows what of it
+	delivered model.Offset   // end of what was ever handed out, never below the cursor
+	leased    model.Offset   // end of what is out: what came back lies above it
+	backFrom  model.Offset   // of what an earlier leader gave, this and all above it came back; noEnd: nothing did
+	leases    []orderedLease // of what is out, by end
+	lapsing   bool           // the end of one is under way
+	position  model.Offset   // where pulls with a sequence go on; below the cursor: at it
+	handover  handover       // while there is one, the partition gets no more grants
+	inherited bool           // an earlier leader delivered who knows what of it
 	// inheritedOwner: an earlier leader gave it to its owner. Unlike inherited, that outlasts a seek.
 	inheritedOwner bool
 
@@ -101,7 +101,8 @@ func (d *orderedDelivery) resume(host.Group, *terms) {
 		mem.inherited = part.owner != ""
 		mem.inheritedOwner = mem.inherited
 		mem.unaccounted = mem.inherited
-		part.suspectTo, part.isolateTo = 0, 0
+		notes := d.noted(model.Partition(i)).notes
+		notes.suspectTo, notes.isolateTo = 0, 0
 	}
 }
 
@@ -112,9 +113,9 @@ func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	return nil
 }
 
-func (*orderedDelivery) seeked(*terms)                      {} // see at
-func (d *orderedDelivery) forgetSessions()                  { d.runs.prune(d.st) }
-func (d *orderedDelivery) processChanged(id model.MemberID) { d.session(id).run = run{} }
+func (*orderedDelivery) seeked(host.Group, []deliveredMessage, *terms) {} // see at
+func (d *orderedDelivery) forgetSessions()                             { d.runs.prune(d.st) }
+func (d *orderedDelivery) processChanged(id model.MemberID)            { d.session(id).run = run{} }
 
 // at is the memory of a partition, made valid.
 func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
@@ -200,7 +201,7 @@ func (d *orderedDelivery) grantNew(h host.Group, req *call.Grant, resp *call.Gra
 	for i := range listed {
 		p := listed[(first+i)%len(listed)]
 		r, isGranted := d.grantPartition(h, p, req, resp, &allowed, t)
-		if resp.Idle != nil && d.at(p).isIdle(&d.st.partitions[p]) {
+		if resp.Idle != nil && d.at(p).isIdle(d.noted(p)) {
 			resp.Idle.Idle = append(resp.Idle.Idle, r)
 			continue
 		}
@@ -237,7 +238,7 @@ func (d *orderedDelivery) grantPartition(
 	}
 	r = call.Range{Partition: p, From: part.acked.free(from), Attempt: 1}
 	room := allowed.of(mem.out(part))
-	to := mem.bound(part, r.From, room, h.Now(), t)
+	to := mem.bound(d.noted(p), r.From, room, h.Now(), t)
 	if to <= r.From {
 		resp.Withheld = resp.Withheld || (room == 0 && allowed.member > 0)
 		return r, false
@@ -364,7 +365,7 @@ func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted granted
 		part, mem := &d.st.partitions[p], d.at(p)
 		from := part.acked.free(max(part.cursor, mem.position))
 		room := allowed.of(mem.out(part))
-		if granted.misses(p, from) && mem.mayDeliver(part, t) && mem.bound(part, from, room, h.Now(), t) > from {
+		if granted.misses(p, from) && mem.mayDeliver(part, t) && mem.bound(d.noted(p), from, room, h.Now(), t) > from {
 			return true
 		}
 	}
@@ -466,7 +467,7 @@ func (d *orderedDelivery) record(
 		}
 		r.From = part.acked.free(max(r.From, from)) // a deposed leader may have granted an earlier position
 		wasOut := mem.out(part)
-		r.To = min(r.To, mem.bound(part, r.From, allowed.of(wasOut), now, t))
+		r.To = min(r.To, mem.bound(d.noted(r.Partition), r.From, allowed.of(wasOut), now, t))
 		reach[r.Partition] = max(from, r.To)
 		if r.From >= r.To {
 			continue
@@ -510,7 +511,7 @@ func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimit
 	status := partitionStatus{mem.out(part), mem.deliveredAt, noLimit}
 	if l, ok := limited[part.owner]; ok {
 		status.limit = l
-	} else if mem.leased >= part.isolationEnd(t) {
+	} else if mem.leased >= d.noted(p).isolationEnd(t) {
 		status.limit = limitIsolation
 	}
 	return status

@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
-// lease is on the messages up to its end, from the end of the one before on.
-type lease struct {
+// orderedLease is on the messages up to its end, from the end of the one before on.
+type orderedLease struct {
 	to       model.Offset
 	deadline model.Mono
 	since    model.Mono
@@ -32,7 +32,7 @@ func (mem *partitionMemory) hold(to model.Offset, now model.Mono, ack time.Durat
 		mem.leases[n-1].to = to
 		return
 	}
-	mem.leases = append(mem.leases, lease{to: to, deadline: deadline, since: now})
+	mem.leases = append(mem.leases, orderedLease{to: to, deadline: deadline, since: now})
 }
 
 // void takes back what is out from an offset on.
@@ -65,7 +65,7 @@ func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
 	for i := range d.partitions[:min(len(d.partitions), len(d.st.partitions))] {
 		p, part := model.Partition(i), &d.st.partitions[i]
 		mem := d.at(p)
-		mem.leases = slices.DeleteFunc(mem.leases, func(l lease) bool { return l.to <= part.cursor })
+		mem.leases = slices.DeleteFunc(mem.leases, func(l orderedLease) bool { return l.to <= part.cursor })
 		from := part.cursor
 		for k := 0; k < len(mem.leases) && !mem.lapsing; k++ {
 			l := mem.leases[k]
@@ -122,7 +122,7 @@ func (mem *partitionMemory) out(part *partition) uint64 {
 // beyond what fits the limits, and around a message that is near its last
 // attempt, which goes out alone.
 func (mem *partitionMemory) bound(
-	part *partition, from model.Offset, room uint64, now model.Mono, t *terms,
+	part notedPartition, from model.Offset, room uint64, now model.Mono, t *terms,
 ) model.Offset {
 	to := noEnd
 	if start := max(from, mem.leased); uint64(noEnd-start) > room {
@@ -339,29 +339,29 @@ func (d *orderedDelivery) endSessions(leaves []leaving, t *terms) (out []lapse) 
 // all are delivered one at a time until one is dead-lettered.
 func (d *orderedDelivery) isolateAfter(lapses []lapse, t *terms) {
 	for _, l := range lapses {
-		part := &d.st.partitions[l.partition]
-		again := l.offset < part.suspectTo
-		part.suspectTo = max(part.suspectTo, d.at(l.partition).leased)
+		notes := d.noted(l.partition).notes
+		again := l.offset < notes.suspectTo
+		notes.suspectTo = max(notes.suspectTo, d.at(l.partition).leased)
 		switch left := int64(t.attempts) - int64(l.before) - 1; {
 		case left <= 0:
-			part.suspectTo, part.isolateTo = 0, 0
+			notes.suspectTo, notes.isolateTo = 0, 0
 		case left == 1 || left == 2 && again:
-			part.isolateTo = part.suspectTo
+			notes.isolateTo = notes.suspectTo
 		}
 	}
 }
 
 // isolationEnd returns the offset at which isolation stops delivery in an ordered
 // partition, or noEnd.
-func (p *partition) isolationEnd(t *terms) model.Offset {
+func (p notedPartition) isolationEnd(t *terms) model.Offset {
 	if t.attempts == 0 {
 		return noEnd
 	}
-	if p.cursor < p.isolateTo {
+	if p.cursor < p.notes.isolateTo {
 		return p.cursor + 1
 	}
 	for i := range p.failed {
-		if f := &p.failed[i]; f.suspect(t) {
+		if f := &p.failed[i]; p.isSuspect(f, t) {
 			return f.offset + 1
 		}
 	}
@@ -378,9 +378,21 @@ func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out o
 		}
 		return
 	}
-	d := m.delivery(st).(*orderedDelivery)
+	m.delivery(st).lapsed(c, &out, len(p.waits) > 0)
+	for _, w := range p.waits {
+		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors).Delay)
+		for i, place := range w.places {
+			r := &w.results[place]
+			r.Cursor, r.Err = st.partitions[r.Partition].cursor, cmp.Or(r.Err, out.lapses[i])
+		}
+		m.finish(h, w, &call.Acked{Results: w.results}, nil)
+	}
+	m.advance(h, c.id)
+}
+
+func (d *orderedDelivery) lapsed(c *lapseCommand, out *outcome, nacked bool) {
 	for i, l := range c.lapses {
-		part, nacked, err := &st.partitions[l.partition], len(p.waits) > 0, out.lapses[i]
+		part, err := &d.st.partitions[l.partition], out.lapses[i]
 		if err != nil && err.Reason != model.ReasonThrottled || part.fence != l.fence {
 			continue
 		}
@@ -396,15 +408,6 @@ func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out o
 		}
 		d.void(l.partition, l.offset)
 	}
-	for _, w := range p.waits {
-		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors).Delay)
-		for i, place := range w.places {
-			r := &w.results[place]
-			r.Cursor, r.Err = st.partitions[r.Partition].cursor, cmp.Or(r.Err, out.lapses[i])
-		}
-		m.finish(h, w, &call.Acked{Results: w.results}, nil)
-	}
-	m.advance(h, c.id)
 }
 
 func (d *orderedDelivery) deadline(t *terms) model.Mono {
@@ -428,7 +431,7 @@ func (d *orderedDelivery) nextChance(h host.Group) model.Mono {
 	at := model.Never
 	for _, active := range d.activeByOwner() { // order: a minimum
 		for _, p := range active {
-			at = min(at, d.st.partitions[p].nextRedelivery(h.Now()))
+			at = min(at, d.noted(p).nextRedelivery(h.Now()))
 		}
 	}
 	return at

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -17,7 +18,7 @@ func (p *partition) ackWhatFits(item ackItem, limit int, keyed bool) *model.Erro
 		item.ahead, refused = p.selectFitting(item, limit, keyed)
 	}
 	// The limit is not checked again. Held acks that this one releases may exceed it, but each
-	// replaces a slot, and refusing them would refuse the message at the cursor too.
+	// replaces a lease, and refusing them would refuse the message at the cursor too.
 	_ = p.ack(item, math.MaxInt)
 	if !refused {
 		return nil
@@ -87,9 +88,9 @@ func rangesAdded(ahead intervals, cursor model.Offset, x interval) int {
 
 // firstOfKeys returns the first unacknowledged message of x that has one of the keys, or the end of x.
 func (p *partition) firstOfKeys(x interval, keys map[uint32]bool) model.Offset {
-	for i, _ := p.slotAt(x.from); i < len(p.slots) && p.slots[i].offset < x.to; i++ {
-		if keys[p.slots[i].key] {
-			return p.slots[i].offset
+	for o, key := range p.leases.Keys(lease.Range{From: x.from, To: x.to}) {
+		if keys[key] {
+			return o
 		}
 	}
 	return x.to
@@ -97,10 +98,8 @@ func (p *partition) firstOfKeys(x interval, keys map[uint32]bool) model.Offset {
 
 // addKeys adds the keys of the unacknowledged messages of x to a set.
 func (p *partition) addKeys(x interval, keys map[uint32]bool) {
-	for i, _ := p.slotAt(x.from); i < len(p.slots) && p.slots[i].offset < x.to; i++ {
-		if key := p.slots[i].key; key != keyless {
-			keys[key] = true
-		}
+	for _, key := range p.leases.Keys(lease.Range{From: x.from, To: x.to}) {
+		keys[key] = true
 	}
 }
 
@@ -135,10 +134,10 @@ func (m *Machine) blocksCursor(h host.Group, w *wait, limit int) bool {
 			return false
 		}
 		part := &st.partitions[item.partition]
-		if len(part.acked) < limit || part.isLeased(part.cursor) {
+		if len(part.acked) < limit || part.leases.IsLeased(part.cursor) {
 			return false
 		}
 		t := m.terms(h, st.id)
-		return !part.withheld(part.cursor, h.Now(), &t)
+		return !m.noted(st, item.partition).withheld(part.cursor, h.Now(), &t)
 	})
 }

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"pgregory.net/rapid"
 )
 
 func TestAckAtTheRangeLimit(t *testing.T) {
@@ -84,14 +84,14 @@ func TestRepeatedAcksAlwaysMakeProgress(t *testing.T) {
 		const messages = 40
 		limit := rapid.IntRange(0, 5).Draw(t, "limit")
 		keyed := rapid.Bool().Draw(t, "keyed")
-		p := &partition{frontier: messages}
+		p := &partition{frontier: messages, leases: lease.NewTable(keyed)}
 		var keys []uint32
 		batches := make([]intervals, rapid.IntRange(1, 6).Draw(t, "batches"))
 		for offset := range model.Offset(messages) {
 			batches[rapid.IntRange(0, len(batches)-1).Draw(t, "batch")].addOne(offset)
 			if keyed {
 				keys = append(keys, rapid.Uint32Range(1, 8).Draw(t, "key"))
-				p.slots = append(p.slots, slot{offset: offset, key: keys[offset], session: 1, delivery: 1})
+				p.leases.Track(offset, keys[offset])
 			}
 		}
 		for len(batches) > 0 {

@@ -57,7 +57,7 @@ func (v *pauseCommand) apply(s *state) outcome {
 			sub.pause = pause{}
 		}
 		if out.wasPaused && !sub.pause.on {
-			sub.resumedAt = s.clock.Aged
+			out.changes = changes{id: v.id, resumedAt: s.clock.Aged}
 		}
 		return out
 	}

@@ -3,6 +3,7 @@ package subscription
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -34,10 +35,11 @@ func TestPullsReserveSeparateRangesOfABacklog(t *testing.T) {
 
 func TestLeasedRangeIsSplitOnlyWhereItsMessagesDiffer(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	wantSlots := func(slots int, messages uint64) {
+	wantRuns := func(runs int, messages uint64) {
 		t.Helper()
-		if p := &b.machine().state.subscriptions[b.nextID].partitions[0]; len(p.slots) != slots || p.leased() != messages {
-			t.Fatalf("%d slots hold %d messages; want %d and %d", len(p.slots), p.leased(), slots, messages)
+		p := &b.machine().state.subscriptions[b.nextID].partitions[0]
+		if got := len(slices.Collect(p.leases.Leases())); got != runs || p.leased() != messages {
+			t.Fatalf("%d runs hold %d messages; want %d and %d", got, p.leased(), runs, messages)
 		}
 		saved, restored := b.machine().Snapshot(), New(b.config)
 		if err := restored.Restore(saved); err != nil || !bytes.Equal(restored.Snapshot(), saved) {
@@ -45,13 +47,13 @@ func TestLeasedRangeIsSplitOnlyWhereItsMessagesDiffer(t *testing.T) {
 		}
 	}
 	d := b.draw("a", 0, 1000, 1000)
-	wantSlots(1, 1000)
+	wantRuns(1, 1000)
 	b.ackEach("a", d.Generation, 0, 1, 2)
-	wantSlots(1, 997)
+	wantRuns(1, 997)
 	b.ackEach("a", d.Generation, 500, 501)
-	wantSlots(2, 995)
+	wantRuns(2, 995)
 	b.giveBack("a", d, time.Hour, 100)
-	wantSlots(3, 994)
+	wantRuns(3, 994)
 }
 
 // A look-ahead that finds only the busy key must record it, so that the next one reads further.

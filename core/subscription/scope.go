@@ -22,7 +22,7 @@ func (t *terms) window() int {
 
 // windowRoom returns the number of further messages that a partition may track for a pull.
 func (t *terms) windowRoom(p *partition) uint64 {
-	return uint64(max(0, t.window()-p.tracked()-len(p.failed)))
+	return uint64(max(0, t.window()-p.leases.Len()-len(p.failed)))
 }
 
 // isOf reports whether a reservation belongs to a pull.

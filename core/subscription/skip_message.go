@@ -75,8 +75,10 @@ func (v *skipMessageCommand) apply(s *state) outcome {
 	f := part.failure(offset)
 	f.cause, f.text = v.cause, v.lastError
 	f.skippedBy = v.by
-	f.notBefore, f.until = 0, 0
-	return outcome{}
+	f.notBefore = 0
+	var out outcome
+	out.changes.addFailure(v.id, failureChange{place: v.at, endsDelay: true})
+	return out
 }
 
 // revoke ends a message's lease without using an attempt, so that its member goes on. Leases of ordered mode
@@ -89,11 +91,7 @@ func (s *subscription) revoke(at place) {
 		part.exemptTo = 0
 		return
 	}
-	if part.isLeased(at.offset) {
-		// Messages that wait behind a hung handler must not hold up their key.
-		leases := part.withBufferedFollowers(part.slotsOf(intervals{{at.offset, at.offset + 1}})[0])
-		s.giveBack(at.partition, leases, false, maxFailed, reason{})
-	}
+	s.recordEnded(at.partition, part.leases.Revoke(at.offset))
 }
 
 // recentSkips are the messages that an operator has skipped, for the members whose handlers may still run.
@@ -128,16 +126,17 @@ func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.S
 	}
 	m.hold(w)
 	m.proposeFor(h, &skipMessageCommand{id: st.id, at: place{req.Partition, req.Offset}, cause: causeSkipped,
-		discard: req.Discard, by: req.By, lastError: st.partitions[req.Partition].failure(req.Offset).lastError()}, w)
+		discard: req.Discard, by: req.By, lastError: m.noted(st, req.Partition).lastError(req.Offset)}, w)
 }
 
-// lastError returns the handler's last error, if this leader knows it. f may be nil.
-func (f *failure) lastError() string {
-	switch {
-	case f == nil:
+// lastError returns the handler's last error for a message, if this leader knows it.
+func (p notedPartition) lastError(o model.Offset) string {
+	f := p.failure(o)
+	if f == nil {
 		return ""
-	case f.note != nil:
-		return f.note.text
+	}
+	if report := p.notes.find(o).report; report != nil {
+		return report.text
 	}
 	return f.text
 }

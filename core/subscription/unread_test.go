@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -39,11 +40,11 @@ func TestUnreadMessagesExpireAfterAnHour(t *testing.T) {
 	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
 	first := b.bufferedPull("a", 1, 1)
 	start := b.Mono
-	for b.isUnread(first) && b.Mono.Sub(start) < 2*maxUnreadTime {
+	for b.isUnread(first) && b.Mono.Sub(start) < 2*lease.MaxUnreadTime {
 		b.keepAlive(50 * time.Second)
 	}
-	if held := b.Mono.Sub(start); held < maxUnreadTime || held > maxUnreadTime+time.Minute {
-		t.Errorf("the message was unread for %v; want %v", held, maxUnreadTime)
+	if held := b.Mono.Sub(start); held < lease.MaxUnreadTime || held > lease.MaxUnreadTime+time.Minute {
+		t.Errorf("the message was unread for %v; want %v", held, lease.MaxUnreadTime)
 	}
 	b.keepAlive(time.Minute)
 	b.wantGave(b.bufferedPull("b", 0, 1), got{0, 2})

@@ -1,0 +1,47 @@
+package lease
+
+import "github.com/tapedeck/tapedeck/core/call"
+
+// Policy is what differs between the leases of different consumers. The zero value is for Tapedeck's own clients:
+// they have a session, and drop a key's later messages after a nack.
+type Policy struct {
+	// OutlivesSession is for a consumer without heartbeats: only an ack, a nack, a seek or the deadline ends the lease.
+	// Such a consumer is not trusted to ack a key's messages in order.
+	OutlivesSession bool
+	// SurvivesRecall is for a consumer that handles every message it has received. A recall leaves it the lease, so
+	// that no other consumer runs the key at the same time. It needs OutlivesSession.
+	SurvivesRecall bool
+	// OnePerKey keeps the key's next message from every session, the holder's included, until this lease has ended.
+	OnePerKey bool
+
+	// The other fields concern the pull, so a Table does not store them.
+
+	// Confirmed says that the consumer is told whether each ack was in time, so the subscription needs a Ledger.
+	Confirmed bool
+	// HeldByPull says that unrelated callers use the member's name. Each pull is then a session of its own.
+	HeldByPull bool
+	// ParallelPulls says that the member can have several pulls at once, each for other partitions.
+	ParallelPulls bool
+}
+
+// PolicyOf returns the policy of a pull.
+func PolicyOf(isDetached bool, sequence uint64, buffered call.Buffered) Policy {
+	isShareConsumer := sequence == 0 && buffered.Stream != 0
+	return Policy{
+		OutlivesSession: isDetached,
+		SurvivesRecall:  buffered.On,
+		OnePerKey:       buffered.OnePerKey,
+		Confirmed:       isShareConsumer,
+		HeldByPull:      isDetached && sequence == 0 && !isShareConsumer,
+		ParallelPulls:   isShareConsumer,
+	}
+}
+
+// stored returns the part of a policy that a table keeps with a lease, which is what a snapshot has.
+func (p Policy) stored(keyOrdered bool) Policy {
+	return Policy{
+		OutlivesSession: p.OutlivesSession,
+		SurvivesRecall:  p.SurvivesRecall && keyOrdered,
+		OnePerKey:       p.OnePerKey && keyOrdered,
+	}
+}

@@ -1,0 +1,244 @@
+package lease
+
+import (
+	"iter"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Timers are the leader's notes on the leases of one Table. They are not replicated, and their methods only read
+// the table. The zero value is ready.
+//
+// A lease's timer is running or expiring:
+//
+//	running  -> running    Extend and ExtendUnread move the deadline
+//	running  -> expiring   Expire finds it due, and the leader proposes the return; it can no longer be extended
+//	expiring -> running    Postpone, if that proposal was dropped; Restart; Resume
+//
+// The table does not tell them when a lease ends, so notes of ended leases remain until they are pruned.
+type Timers struct {
+	notes   runs[note]
+	pruneAt int // the number of runs at which Start prunes them
+}
+
+type note struct {
+	delivery   uint64
+	since      model.Mono // when the lease began, or the leadership if that is later
+	deadline   model.Mono
+	bytes      uint32 // of each message; 0: unknown
+	isExpiring bool
+	wasRead    bool // the consumer has extended the lease, so it has received the message
+}
+
+// minPruneAt keeps a small table from being pruned for every delivery.
+const minPruneAt = 64
+
+// Timed is a lease with the leader's notes.
+type Timed struct {
+	Lease
+	Since model.Mono
+	Bytes uint32 // of each message; 0: unknown
+}
+
+// each calls f for all messages of a table, in ascending order and in ranges that have one slot and one note.
+// f must not change them, and ends the iteration by returning false.
+func (ts *Timers) each(t *Table, f func(Range, *run[slot], *note) bool) {
+	notes := ts.notes.items
+	var missing note // it is due at once, so that no lease lasts for ever
+	for i := range t.slots.items {
+		r := &t.slots.items[i]
+		for from := r.From; from < r.To; {
+			for len(notes) > 0 && notes[0].To <= from {
+				notes = notes[1:]
+			}
+			x, n := Range{from, r.To}, &missing
+			if len(notes) > 0 && notes[0].From <= from {
+				x.To = min(x.To, notes[0].To)
+				n = &notes[0].value
+			} else if len(notes) > 0 {
+				x.To = min(x.To, notes[0].From)
+			}
+			if !f(x, r, n) {
+				return
+			}
+			from = x.To
+		}
+	}
+}
+
+func (ts *Timers) update(messages Set, f func(*note)) {
+	ts.notes.fill(messages)
+	ts.notes.update(messages, func(r *run[note]) { f(&r.value) })
+}
+
+// prune drops the notes of messages that have left the table.
+func (ts *Timers) prune(t *Table) {
+	ts.notes.removeFunc(func(r *run[note]) bool {
+		next := t.Next(r.From)
+		return next.IsEmpty() || next.From >= r.To
+	})
+	ts.pruneAt = max(minPruneAt, 2*len(ts.notes.items))
+}
+
+// Start starts the timers of a new delivery.
+func (ts *Timers) Start(t *Table, messages Range, delivery uint64, now, deadline model.Mono) {
+	if len(ts.notes.items) >= ts.pruneAt {
+		ts.prune(t)
+	}
+	ts.update(messages, func(n *note) {
+		started := note{delivery: delivery, since: now, deadline: deadline}
+		if t.keyOrdered {
+			started.bytes = n.bytes
+		}
+		*n = started
+	})
+}
+
+// Restart starts the timers again for a repeated pull. It does not shorten a recorded extension.
+func (ts *Timers) Restart(t *Table, messages Range, now, deadline model.Mono) {
+	var restarted Ranges
+	for r := range t.slots.overlapping(messages) {
+		if r.value.until == 0 {
+			restarted.push(Range{max(r.From, messages.From), min(r.To, messages.To)})
+		}
+	}
+	ts.update(restarted, func(n *note) {
+		n.since = now
+		n.deadline = deadline
+		n.isExpiring = false
+	})
+}
+
+// Resume starts the timers of all leases for a new leadership. deadlineOf gets each Lease.Until.
+func (ts *Timers) Resume(t *Table, now model.Mono, deadlineOf func(until model.Wall) model.Mono) {
+	var resumed runs[note]
+	ts.each(t, func(x Range, r *run[slot], earlier *note) bool {
+		n := note{delivery: r.value.delivery, since: now, deadline: deadlineOf(r.value.until)}
+		// This replica may have led before.
+		if t.keyOrdered || earlier.delivery == n.delivery {
+			n.bytes = earlier.bytes
+			n.wasRead = earlier.wasRead
+		}
+		resumed.push(x, n)
+		return true
+	})
+	ts.notes = resumed
+}
+
+// SetSizes notes the sizes of the messages from an offset on, for those that a delivery has got.
+func (ts *Timers) SetSizes(delivery uint64, from model.Offset, sizes []uint32) {
+	var changes []model.Offset
+	messages := Range{from, from + model.Offset(len(sizes))}
+	if messages.IsEmpty() {
+		return
+	}
+	ts.notes.split(messages)
+	for r := range ts.notes.overlapping(messages) {
+		for o := r.From + 1; o < r.To && r.value.delivery == delivery; o++ {
+			if sizes[o-from] != sizes[o-from-1] {
+				changes = append(changes, o)
+			}
+		}
+	}
+	ts.notes.cut(changes)
+	for r := range ts.notes.overlapping(messages) {
+		if r.value.delivery == delivery {
+			r.value.bytes = sizes[r.From-from]
+		}
+	}
+}
+
+// Extend sets the deadline of leases that are not expiring, at their consumer's request.
+func (ts *Timers) Extend(messages Set, deadline model.Mono) {
+	ts.update(messages, func(n *note) {
+		n.deadline = deadline
+		n.wasRead = true
+	})
+}
+
+// MaxUnreadTime frees the messages of a consumer that stays connected and never reads. Google's libraries stop their
+// own extensions after the same time.
+const MaxUnreadTime = time.Hour
+
+// ExtendUnread extends the leases of some deliveries that their consumer has not extended itself. It adds the
+// deliveries that have such a lease to extended.
+func (ts *Timers) ExtendUnread(t *Table, deliveries, extended map[uint64]bool, now, deadline model.Mono) {
+	var unread Ranges
+	ts.each(t, func(x Range, r *run[slot], n *note) bool {
+		s := &r.value
+		isUnread := s.policy.OutlivesSession && s.state.Expires() && !n.wasRead
+		if isUnread && deliveries[s.delivery] && now.Sub(n.since) < MaxUnreadTime {
+			unread.push(x)
+			extended[s.delivery] = true
+		}
+		return true
+	})
+	ts.update(unread, func(n *note) { n.deadline = max(n.deadline, deadline) })
+}
+
+// Expire returns the leases that are due and have the given Policy.OutlivesSession. They are expiring from then on.
+func (ts *Timers) Expire(t *Table, now model.Mono, outlivesSession bool) (due []Lease) {
+	ts.prune(t)
+	var messages Ranges
+	ts.each(t, func(x Range, r *run[slot], n *note) bool {
+		isDue := r.value.state.Expires() && !n.isExpiring && n.deadline <= now
+		if isDue && r.value.policy.OutlivesSession == outlivesSession {
+			l := describe(r)
+			l.Range = x
+			due = append(due, l)
+			messages.push(x)
+		}
+		return true
+	})
+	ts.update(messages, func(n *note) { n.isExpiring = true })
+	return due
+}
+
+// Postpone makes expiring leases come due again.
+func (ts *Timers) Postpone(messages Set, deadline model.Mono) {
+	ts.update(messages, func(n *note) {
+		n.deadline = deadline
+		n.isExpiring = false
+	})
+}
+
+func (ts *Timers) find(o model.Offset) note {
+	i, found := ts.notes.find(o)
+	if !found {
+		return note{}
+	}
+	return ts.notes.items[i].value
+}
+
+// IsExpiring reports whether the return of a leased message has been proposed.
+func (ts *Timers) IsExpiring(o model.Offset) bool { return ts.find(o).isExpiring }
+
+// Since returns when a leased message's timer started.
+func (ts *Timers) Since(o model.Offset) model.Mono { return ts.find(o).since }
+
+// Deadline returns when Expire next has a result, or model.Never.
+func (ts *Timers) Deadline(t *Table) model.Mono {
+	deadline := model.Never
+	ts.each(t, func(_ Range, r *run[slot], n *note) bool {
+		if r.value.state.Expires() && !n.isExpiring {
+			deadline = min(deadline, n.deadline)
+		}
+		return true
+	})
+	return deadline
+}
+
+// Leases yields the messages that have a lease, in ascending order.
+func (ts *Timers) Leases(t *Table) iter.Seq[Timed] {
+	return func(yield func(Timed) bool) {
+		ts.each(t, func(x Range, r *run[slot], n *note) bool {
+			if !r.value.state.HasLease() {
+				return true
+			}
+			l := Timed{Lease: describe(r), Since: n.since, Bytes: n.bytes}
+			l.Range = x
+			return yield(l)
+		})
+	}
+}

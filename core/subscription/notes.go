@@ -1,0 +1,157 @@
+package subscription
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/tapedeck/tapedeck/core/internal/lease"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Notes are what a replica knows of the replicated state beyond the state itself: mostly the leader's timers. They may
+// differ between replicas, so a command's apply cannot reach them. It reports its changes, and the Machine then
+// updates the notes. Every replica does that, because a new leader needs the times of earlier failures. A snapshot
+// has no notes.
+
+// notes are by subscription.
+type notes map[model.SubscriptionID]*subscriptionNotes
+
+type subscriptionNotes struct {
+	resumedAt  model.Wall       // when a pause or an open breaker last ended, by the age clock
+	partitions []partitionNotes // empty until one is needed
+}
+
+// partitionNotes begin anew with a seek.
+type partitionNotes struct {
+	timers   lease.Timers  // shared mode
+	failures []failureNote // ascending; messages that were acked stay until they are pruned
+
+	// In ordered mode, messages below suspectTo were in flight when a delivery ended without a nack, and those below
+	// isolateTo are delivered one at a time.
+	suspectTo, isolateTo model.Offset
+}
+
+// failureNote belongs to a failure. A new leader keeps only lastAt.
+type failureNote struct {
+	offset        model.Offset
+	lastAt        model.Wall     // of the last failure, by the age clock; 0: it came with a snapshot
+	until         model.Mono     // failure.notBefore on the leader's clock
+	failedProbeOf model.Wall     // the opening of the breaker under which it has failed as a probe
+	report        *failureReport // of the last failure; see notedFailures
+}
+
+type failureReport struct {
+	member model.MemberID
+	text   string
+}
+
+// changes are the effects of an entry that the notes must follow.
+type changes struct {
+	id        model.SubscriptionID // 0: there are none
+	isDropped bool
+	resumedAt model.Wall
+	seeked    []place
+	failures  []failureChange
+}
+
+type failureChange struct {
+	place
+	endsDelay   bool
+	hasNewCause bool
+	at          model.Wall // with hasNewCause
+}
+
+func (c *changes) addFailure(id model.SubscriptionID, f failureChange) {
+	c.id = id
+	c.failures = append(c.failures, f)
+}
+
+// update follows every entry.
+func (n notes) update(s *state, c *changes) {
+	if c.id == 0 {
+		return
+	}
+	if c.isDropped {
+		delete(n, c.id)
+		return
+	}
+	st, sub := s.subscriptions[c.id], n.of(c.id)
+	if c.resumedAt != 0 {
+		sub.resumedAt = c.resumedAt
+	}
+	for _, to := range c.seeked {
+		if int(to.partition) < len(sub.partitions) {
+			sub.partitions[to.partition] = partitionNotes{}
+		}
+	}
+	for _, f := range c.failures {
+		note := sub.partition(st, f.partition).notes.edit(f.offset)
+		if f.endsDelay {
+			note.until = 0
+		}
+		if f.hasNewCause {
+			note.lastAt = f.at
+			note.report = nil
+		}
+	}
+}
+
+func (n notes) of(id model.SubscriptionID) *subscriptionNotes {
+	if n[id] == nil {
+		n[id] = &subscriptionNotes{}
+	}
+	return n[id]
+}
+
+// notedPartition is a partition with its notes. It is valid until the next entry is applied.
+type notedPartition struct {
+	*partition
+	notes *partitionNotes
+}
+
+func (n *subscriptionNotes) partition(st *subscription, p model.Partition) notedPartition {
+	if missing := len(st.partitions) - len(n.partitions); missing > 0 {
+		n.partitions = append(n.partitions, make([]partitionNotes, missing)...)
+	}
+	part := notedPartition{&st.partitions[p], &n.partitions[p]}
+	if isMostlyAcked := len(part.notes.failures) > 2*len(part.failed); isMostlyAcked {
+		part.pruneFailures()
+	}
+	return part
+}
+
+func (p notedPartition) pruneFailures() {
+	p.notes.failures = slices.DeleteFunc(p.notes.failures, func(note failureNote) bool { return p.isAcked(note.offset) })
+}
+
+func (p notedPartition) timedLeases() iter.Seq[lease.Timed] { return p.notes.timers.Leases(&p.leases) }
+
+func (m *Machine) noted(st *subscription, p model.Partition) notedPartition {
+	return m.notes.of(st.id).partition(st, p)
+}
+
+func (s scope) noted(p model.Partition) notedPartition { return s.notes.partition(s.st, p) }
+
+func (n *partitionNotes) search(o model.Offset) (index int, found bool) {
+	return slices.BinarySearchFunc(n.failures, o, func(note failureNote, o model.Offset) int {
+		return cmp.Compare(note.offset, o)
+	})
+}
+
+// find returns the note of a failed message, or the zero value.
+func (n *partitionNotes) find(o model.Offset) failureNote {
+	if i, found := n.search(o); found {
+		return n.failures[i]
+	}
+	return failureNote{}
+}
+
+// edit returns the note of a failed message, which it adds if necessary.
+func (n *partitionNotes) edit(o model.Offset) *failureNote {
+	i, found := n.search(o)
+	if !found {
+		n.failures = slices.Insert(n.failures, i, failureNote{offset: o})
+	}
+	return &n.failures[i]
+}

@@ -1,6 +1,9 @@
 // Package gateway is a node's front half: it takes a client's request, splits
 // it by partition, finds each group's leader, asks it — here or on another node —
-// and joins the answers. Package core/internal/pull has the steps of a pull.
+// and joins the answers. Packages in core/internal serve some calls through a host interface:
+//
+//	pull        the steps of a pull
+//	kafkagroup  Kafka's consumer groups and share groups
 //
 // Duties:
 //   - Every request is answered once, unless it was cancelled, and within its

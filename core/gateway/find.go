@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -60,11 +61,7 @@ type named struct {
 }
 
 func (n named) within(t *model.Topic) *model.Error {
-	if int(n.highest) < len(t.Partitions) {
-		return nil
-	}
-	return model.Invalid(n.field,
-		"%d does not exist; topic %q has a partition count of %d, numbered from 0", n.highest, t.Name, len(t.Partitions))
+	return resolve.CheckPartition(t, n.field, n.highest)
 }
 
 // partitionsOf says what lists of offsets name, in a field of the request.
@@ -89,23 +86,17 @@ func highestOf(field string, parts []model.Partition) named {
 
 // lookTopic looks for a topic that has the partitions.
 func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.Error) {
-	return func(c model.Catalog) (*model.Topic, *model.Error) {
-		t, ok := c.Topic(name)
-		if !ok || t.IsHidden() {
-			return nil, model.TopicNotFound(c, name)
-		}
-		return t, cmp.Or(tier.SettingsOf(c).CheckOpen(), n.within(t))
-	}
+	return lookTopicWithID(name, 0, n)
 }
 
 // lookTopicWithID is lookTopic for a request that may also give the topic's ID.
 func lookTopicWithID(name string, id model.TopicID, n named) func(model.Catalog) (*model.Topic, *model.Error) {
 	return func(c model.Catalog) (*model.Topic, *model.Error) {
-		t, err := lookTopic(name, n)(c)
+		t, err := resolve.Topic(c, name, id)
 		if t == nil {
 			return nil, err
 		}
-		return t, cmp.Or(t.CheckID(id), err)
+		return t, cmp.Or(err, n.within(t))
 	}
 }
 

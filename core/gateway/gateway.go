@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
@@ -238,13 +239,13 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 	case *call.Nack:
 		g.nack(rq, c)
 	case call.GroupCall:
-		g.consumerGroup(rq, c)
+		kafkagroup.Route(requestHost{g, rq}, c)
 	case *call.BindShareGroup:
-		bindShareGroup(g, rq, c)
+		kafkagroup.Bind(requestHost{g, rq}, c)
 	case *call.GetGroupConfig:
-		getGroupConfig(g, rq, c)
+		kafkagroup.GetConfig(requestHost{g, rq}, c)
 	case *call.ListGroups:
-		g.listGroups(rq, c)
+		kafkagroup.List(requestHost{g, rq}, c)
 	case *call.Schedule:
 		g.scheduleMessages(rq, c)
 	case *call.ListScheduled:

@@ -52,6 +52,14 @@ func validateScope(c *call.Pull) *model.Error {
 	return c.Scope.Validate()
 }
 
+// checkShareConsumer refuses Pull.Scope, Ack.WhileLeased and Nack.MemberLost where they cannot work.
+func checkShareConsumer(catalog model.Catalog, s *model.Subscription) *model.Error {
+	if s.Settings.Mode != model.ModeShared {
+		return model.Errorf(model.FailedPrecondition, "subscription %s is not in shared mode", s.Ref())
+	}
+	return call.PropertiesOf(&call.BindShareGroup{}).Feature().Check(catalog)
+}
+
 // pullHost implements pull.Host for one request.
 type pullHost struct {
 	watchHost

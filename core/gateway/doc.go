@@ -4,6 +4,7 @@
 //
 //	pull        the steps of a pull
 //	kafkagroup  Kafka's consumer groups and share groups
+//	upgrade     the upgrade of the cluster version
 //
 // Duties:
 //   - Every request is answered once, unless it was cancelled, and within its

@@ -7,7 +7,7 @@
 //   - In use is the highest version whose formats the node may hold.
 //
 // An upgrade has two phases. First, the node that takes the operator's request checks
-// that every node supports the target and prepares for it. Hellos advertise the prepared
+// that every node supports the target and prepares for it (Serve). Hellos advertise the prepared
 // version once it is durable, and a node that sees a higher one in its own cluster prepares
 // too. Second, when all nodes are prepared, the metadata leader starts to use the target
 // and proposes SetClusterVersion. Both phases follow from durable state, so an interrupted

@@ -4,6 +4,7 @@
 //
 //	pull        the steps of a pull
 //	kafkagroup  Kafka's consumer groups and share groups
+//	schedule    the listing and cancellation of scheduled messages
 //	upgrade     the upgrade of the cluster version
 //
 // Duties:

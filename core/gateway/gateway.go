@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
+	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -249,9 +250,9 @@ func (g *Gateway) handle(rq *request, c call.Client) {
 	case *call.Schedule:
 		g.scheduleMessages(rq, c)
 	case *call.ListScheduled:
-		g.listScheduled(rq, c)
+		schedule.List(requestHost{g, rq}, c)
 	case *call.CancelScheduled:
-		g.cancelScheduled(rq, c)
+		schedule.Cancel(requestHost{g, rq}, c)
 	case *call.Redrive:
 		g.redrive(rq, c)
 	case *call.GetRedrive:

@@ -8,8 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// requestHost is the host of an internal package that serves one request, such as kafkagroup.Host.
-// The interfaces document its methods.
+// requestHost implements kafkagroup.Host and schedule.RequestHost for one request.
 type requestHost struct {
 	g  *Gateway
 	rq *request
@@ -51,6 +50,10 @@ func (h requestHost) Refresh(then func(*model.Error))           { h.g.refresh(h.
 
 func (h requestHost) WaitCatalog(version uint64, then func(*model.Error)) {
 	h.g.waitCatalog(h.rq, version, then)
+}
+
+func (h requestHost) FindTopic(name string, then func(*model.Topic)) {
+	h.g.topic(h.rq, name, named{}, then)
 }
 
 func (h requestHost) CheckReachable(g model.GroupID) *model.Error {

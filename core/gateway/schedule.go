@@ -3,19 +3,14 @@ package gateway
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
-
-// maxListReads bounds the reads of one ListScheduled that find no pending message.
-const maxListReads = 16
 
 // scheduleMessages appends one batch to the topic's staging log, which the first request creates.
 func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
@@ -128,182 +123,5 @@ func (g *Gateway) stage(rq *request, c *call.Schedule, staging *model.Topic, v b
 			}
 		}
 		g.reply(rq, out, nil)
-	})
-}
-
-// staging runs then with a topic's staging topic, or with nil if it has never had a scheduled message.
-func (g *Gateway) staging(rq *request, topic string, then func(*model.Topic)) {
-	g.topic(rq, topic, named{}, func(*model.Topic) {
-		if t, ok := g.h.Catalog().Topic(model.StagingName(topic)); ok {
-			then(t)
-			return
-		}
-		fresh(g, rq, lookTopic(topic, named{}), func(*model.Topic) {
-			t, _ := g.h.Catalog().Topic(model.StagingName(topic))
-			then(t)
-		})
-	})
-}
-
-func (g *Gateway) cancelScheduled(rq *request, c *call.CancelScheduled) {
-	if n := len(c.IDs); n == 0 || n > model.MaxScheduleMessages {
-		g.reply(rq, nil, model.Invalid("ids", "has %d entries; send 1 to %d", n, model.MaxScheduleMessages))
-		return
-	}
-	g.staging(rq, c.Topic, func(staging *model.Topic) {
-		req, out := &call.Transfer{}, &call.CancelScheduledResult{}
-		for _, text := range c.IDs {
-			id, ok := schedule.ParseID(text)
-			if !ok {
-				g.reply(rq, nil, model.Invalid("ids", "%.40q is not the ID of a scheduled message", text))
-				return
-			}
-			if staging != nil && schedule.FormatID(staging, id) == text {
-				req.Offsets = append(req.Offsets, id)
-			}
-		}
-		if len(req.Offsets) == 0 {
-			g.reply(rq, out, nil)
-			return
-		}
-		askFor(g, rq, staging.Partitions[0], req, func(t *call.Transferred) {
-			for _, id := range t.Closed {
-				out.Canceled = append(out.Canceled, schedule.FormatID(staging, id))
-			}
-			g.reply(rq, out, nil)
-		})
-	})
-}
-
-func (g *Gateway) listScheduled(rq *request, c *call.ListScheduled) {
-	g.staging(rq, c.Topic, func(staging *model.Topic) {
-		if staging == nil {
-			g.reply(rq, &call.ListScheduledResult{}, nil)
-			return
-		}
-		l := &listing{g: g, rq: rq, staging: staging, limit: int(min(cmp.Or(c.MaxMessages, 1000), model.MaxScheduleMessages))}
-		askFor(g, rq, staging.Partitions[0], &call.ListOpen{}, func(o *call.OpenOffsets) {
-			l.out.Pending, l.out.Problem, l.end = o.Count, o.Problem, o.End
-			mayHaveLost := o.Problem != "" && compat.Active(g.h.Catalog()) >= compat.V4
-			if c.From == 0 && mayHaveLost {
-				l.listLost()
-				return
-			}
-			l.read(max(c.From, o.LogStart))
-		})
-	})
-}
-
-// listing is a ListScheduled in progress. It reads the log until it finds pending messages.
-type listing struct {
-	g       *Gateway
-	rq      *request
-	staging *model.Topic
-	limit   int
-	reads   int
-	end     model.Offset
-	out     call.ListScheduledResult
-}
-
-func (l *listing) read(from model.Offset) {
-	if more := from < l.end && l.out.Pending > 0; !more || len(l.out.Messages) > 0 || l.reads == maxListReads {
-		if more {
-			l.out.Next = from
-		}
-		l.g.reply(l.rq, &l.out, nil)
-		return
-	}
-	l.reads++
-	req := &call.Read{Offset: from, MaxBytes: defaultBytes}
-	l.g.ask(l.rq, l.staging.Partitions[0], req, 0, func(resp call.Response, err *model.Error) {
-		switch {
-		case err == nil:
-			l.filter(from, resp.(*call.ReadResult))
-		case err.Reason == model.ReasonOffsetTooOld: // a compaction has moved the messages to the end
-			l.end = err.End
-			l.read(err.Start)
-		case err.Code == model.DataLoss && err.End > from:
-			l.skip(from, err)
-		default:
-			l.g.reply(l.rq, nil, err)
-		}
-	})
-}
-
-// listLost starts the first page with the messages that the leader cannot read.
-func (l *listing) listLost() {
-	req := &call.ListOpen{Lost: true, Limit: uint32(l.limit)}
-	askFor(l.g, l.rq, l.staging.Partitions[0], req, func(o *call.OpenOffsets) {
-		l.out.Lost = o.Count
-		for _, id := range o.Offsets {
-			l.out.LostIDs = append(l.out.LostIDs, schedule.FormatID(l.staging, id))
-		}
-		l.read(o.LogStart)
-	})
-}
-
-// skip continues after a lost object or range. The leader may not have missed it yet, and then reports no problem.
-func (l *listing) skip(from model.Offset, lost *model.Error) {
-	askFor(l.g, l.rq, l.staging.Partitions[0], &call.ListOpen{From: from, To: lost.End}, func(o *call.OpenOffsets) {
-		if o.Count > 0 && l.out.Problem == "" {
-			l.out.Problem = "cannot read some scheduled messages: " + lost.Message
-		}
-		l.read(lost.End)
-	})
-}
-
-func (l *listing) fail(err error) { l.g.reply(l.rq, nil, model.Errorf(model.DataLoss, "%v", err)) }
-
-// filter adds the pending messages of a read to the page.
-func (l *listing) filter(from model.Offset, res *call.ReadResult) {
-	if res.IsGap() {
-		l.read(res.Next)
-		return
-	}
-	records, err := schedule.RecordsFrom(res.Run, from)
-	if err != nil {
-		l.fail(err)
-		return
-	}
-	req := &call.ListOpen{Among: make([]model.Offset, 0, len(records))}
-	for _, r := range records {
-		req.Among = append(req.Among, r.ID)
-		if r.Offset != r.ID {
-			req.Among = append(req.Among, r.Offset)
-		}
-	}
-	askFor(l.g, l.rq, l.staging.Partitions[0], req, func(o *call.OpenOffsets) {
-		l.end = o.End
-		slices.Sort(o.Offsets)
-		isOpen := func(id model.Offset) bool {
-			_, found := slices.BinarySearch(o.Offsets, id)
-			return found
-		}
-		listed := map[model.Offset]bool{} // a page comes from one read
-		for _, r := range records {
-			if len(l.out.Messages) == l.limit {
-				break
-			}
-			from = r.Offset + 1
-			r.Identify(isOpen)
-			if !isOpen(r.ID) {
-				continue
-			}
-			// A compaction's copy shares the log with earlier records of its message until the trim, which
-			// can wait long for the object store. The listing has passed an original that is still there.
-			originalListed := r.Offset != r.ID && r.ID >= o.LogStart
-			if originalListed || listed[r.ID] {
-				continue
-			}
-			listed[r.ID] = true
-			m, err := r.Message()
-			if err != nil {
-				l.fail(err)
-				return
-			}
-			m.ID = schedule.FormatID(l.staging, r.ID)
-			l.out.Messages = append(l.out.Messages, m)
-		}
-		l.read(from)
 	})
 }

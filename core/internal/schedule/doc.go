@@ -16,6 +16,9 @@
 // The log is evicted under its topic's local retention. While the object store is unavailable, the messages
 // that sort before all evicted ones are still released (outage.go). A new leader must first read the whole log.
 //
+// Any node's gateway can call List and Cancel (requests.go), after its permission check. It appends new messages
+// itself, because they pass the checks of a publish.
+//
 // Invariants, which audit.go checks as far as the leader knows the log:
 //   - A message is released only once the median of the nodes' clocks has reached its due time.
 //   - Messages that are pending together are released in the order of due time, then ID.

@@ -1,18 +1,7 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import type { Lease } from "./leases.js";
 import type { Member } from "./member.js";
-
-export interface BatchOptions {
-  /** The most messages in one call. The subscriber's `maxMessages` and `maxBytes` also limit a batch. */
-  batchSize: number;
-  /**
-   * Waits for a full batch, until its oldest message was published that long ago. A backlog therefore does not wait.
-   * If this machine's clock is ahead of the broker's, the wait is shorter by the difference. Default: 0.
-   */
-  waitMs?: number;
-  /** The most calls at a time. Without `waitMs`, they divide the partitions evenly. Default: 1. */
-  concurrency?: number;
-}
+import type { BatchOptions } from "./options.js";
 
 /** Forms batches from a member's buffer. Where the subscription keeps an order, a partition is in one at a time. */
 export class Batching {

@@ -1,4 +1,5 @@
 import type { Condition } from "./async.js";
+import type { PartitionCallbackOptions } from "./options.js";
 
 /** Calls a user's function and passes its exception or rejection to `onFailure`. The result never rejects. */
 export async function callSafely<T>(
@@ -11,19 +12,6 @@ export async function callSafely<T>(
   } catch (error) {
     onFailure(error);
   }
-}
-
-export interface PartitionCallbackOptions {
-  /**
-   * Receives the partitions that this member gains, in ordered mode. Their messages wait until it has returned
-   * or its promise has settled. In shared mode, the option makes the subscriber fail.
-   */
-  onPartitionsGained?: (partitions: number[]) => unknown;
-  /**
-   * Receives the partitions that this member loses, after their last handler and also when it closes. The new
-   * owner does not wait for it. In shared mode, the option makes the subscriber fail.
-   */
-  onPartitionsLost?: (partitions: number[]) => unknown;
 }
 
 /** Runs the callbacks of each partition in order. One that hangs holds up only its own partitions. */

@@ -15,17 +15,26 @@ import {
   type SeekResponse,
   type SkipMessageResponse,
 } from "./api.js";
-import { Connection, type ClientOptions } from "./connection.js";
+import { Connection } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
 import { checkFields } from "./fields.js";
 import { Message, toTimestamp } from "./message.js";
-import { checkPosition, checkSignalOnly, clientOptions, producerOptions } from "./options.js";
-import { Producer, type ProducerOptions } from "./producer.js";
+import {
+  checkPosition,
+  checkSignalOnly,
+  clientOptions,
+  producerOptions,
+  type ClientOptions,
+  type ProducerOptions,
+  type SubscriberOptions,
+  type TailOptions,
+} from "./options.js";
+import { Producer } from "./producer.js";
 import { redrive, type RedriveOptions, type RedriveResult } from "./redrive.js";
 import { Scheduler, type ScheduledMessage } from "./schedule.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
-import { Subscriber, type SubscriberOptions } from "./subscriber.js";
-import { Tail, type TailOptions } from "./tail.js";
+import { Subscriber } from "./subscriber.js";
+import { Tail } from "./tail.js";
 
 export interface FetchOptions {
   partition: number;

@@ -4,37 +4,12 @@ import { AdminService, PubSubService, RedriveService, ScheduleService, TailServi
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
 import { canceled, integer, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
 import { NodeHealth } from "./health.js";
+import type { ClientOptions } from "./options.js";
 import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
 import { withOwnSignal } from "./signal.js";
 import { forStream, onDataKey, withProgress } from "./stream.js";
 import { explainMissingService, releaseCheck } from "./version.js";
-
-export interface ClientOptions {
-  /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
-  servers: string | string[];
-  /**
-   * A bearer token, or a function that is called for the current token before each request. A request
-   * whose token is rejected is repeated if the function then returns another one.
-   */
-  token?: string | (() => string | Promise<string>);
-  /** Allows sending the token without TLS to hosts other than loopback. */
-  allowPlaintextToken?: boolean;
-  /** The expected cluster ID. By default, the client adopts the cluster that responds first. */
-  clusterId?: string;
-  /** The client's rack. Subscribers then read from a node in that rack, if `servers` has its advertised address. */
-  rack?: string;
-  /** The time limit of a call, including retries. Default: 30,000. */
-  timeoutMs?: number;
-  /** The time limit of one attempt of a call that is safe to retry. Default: 6,000. */
-  attemptTimeoutMs?: number;
-  /** Lets producers and subscribers start during an outage: they retry until their signal aborts. Default: false. */
-  waitForReady?: boolean;
-  /** Connect interceptors. They see every attempt. */
-  interceptors?: Interceptor[];
-  /** Replaces the global `fetch`, for example to present a client certificate. */
-  fetch?: typeof fetch;
-}
 
 // A retry with less time can time out on a healthy leader. That does not replace an earlier attempt's reason.
 const shortAttemptMs = 1000;

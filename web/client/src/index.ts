@@ -1,13 +1,20 @@
 export { Code } from "@connectrpc/connect";
-export type { BatchOptions } from "./batching.js";
 export { Client, type FetchOptions, type FetchResult, type PauseOptions, type SkipOptions } from "./client.js";
-export type { ClientOptions } from "./connection.js";
 export { TapedeckError } from "./errors.js";
 export { keyHash, partitionFor } from "./hash.js";
 export { Message, type OutgoingMessage } from "./message.js";
-export type { Producer, ProducerOptions, Published } from "./producer.js";
+export type {
+  BatchOptions,
+  ClientOptions,
+  ProducerOptions,
+  SubscriberOptions,
+  TailCursor,
+  TailOptions,
+  TailPosition,
+} from "./options.js";
+export type { Producer, Published } from "./producer.js";
 export type { RedriveOptions, RedriveResult } from "./redrive.js";
 export type { Due, ScheduledMessage } from "./schedule.js";
 export type { SeekOptions, SeekTarget } from "./seek.js";
-export type { Delivery, Subscriber, SubscriberOptions } from "./subscriber.js";
-export type { Tail, TailCursor, TailOptions, TailPosition } from "./tail.js";
+export type { Delivery, Subscriber } from "./subscriber.js";
+export type { Tail } from "./tail.js";

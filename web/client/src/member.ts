@@ -6,7 +6,7 @@ import { Code } from "@connectrpc/connect";
 import { AckQueue, maxOffsetsPerRequest } from "./acks.js";
 import { Mode, type Assignment, type GetSubscriptionResponse, type PullResponse } from "./api.js";
 import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
-import { callSafely, PartitionCallbacks, type PartitionCallbackOptions } from "./callbacks.js";
+import { callSafely, PartitionCallbacks } from "./callbacks.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { PullSequence } from "./continuation.js";
@@ -15,27 +15,10 @@ import { canceled, integer, invalid, TapedeckError } from "./errors.js";
 import { FlowControl } from "./flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
 import { randomName } from "./name.js";
+import type { MemberOptions } from "./options.js";
 import { Ownership, type Heartbeat } from "./ownership.js";
 import { PullSize, responseBytes } from "./pull-size.js";
 import { clientHeaders } from "./release.js";
-
-export interface MemberOptions extends PartitionCallbackOptions {
-  /** This consumer's name within the subscription. Default: a random name. */
-  member?: string;
-  /** Keeps the member's partitions if it restarts within the session timeout. Requires `member`. */
-  static?: boolean;
-  /** The limit on messages that are received and not yet acked or nacked, at most 5,000. Default: 1,000. */
-  maxMessages?: number;
-  /** The limit on their size. One message may exceed it. Default: 16 MiB. */
-  maxBytes?: number;
-  /**
-   * Receives errors that the subscriber recovers from: failed pulls and acks, and exceptions from a handler
-   * or callback. By default, those exceptions go to `console.error`.
-   */
-  onError?: (error: unknown) => void;
-  /** Receives offsets [from, to) that retention deleted before they were delivered. A range can repeat. */
-  onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
-}
 
 export interface NackOptions {
   delayMs: number | undefined;

@@ -6,27 +6,8 @@ import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js"
 import { partitionFor } from "./hash.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
-import { checkSignalOnly } from "./options.js";
+import { checkSignalOnly, type ProducerOptions } from "./options.js";
 import { onAbort } from "./signal.js";
-
-export interface ProducerOptions {
-  /** A producer fences earlier producers of the same name. Default: a random name. */
-  name?: string;
-  /** How long an idle partition waits for more messages before it sends a batch. Default: 2. */
-  lingerMs?: number;
-  /** Default: 4,096. */
-  maxBatchMessages?: number;
-  /** Default: 512 KiB. */
-  maxBatchBytes?: number;
-  /** The limit on messages without a result; see `Producer.ready`. Default: 100,000. */
-  maxPendingMessages?: number;
-  /** Default: 64 MiB. */
-  maxPendingBytes?: number;
-  /** The time from `publish` until retries stop. Later messages are still sent. Default: 120,000. */
-  deliveryTimeoutMs?: number;
-  /** Stops the producer and rejects all pending messages. */
-  signal?: AbortSignal;
-}
 
 /** The position of a message that a quorum has fsynced. */
 export interface Published {

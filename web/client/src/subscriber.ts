@@ -1,30 +1,28 @@
 import { Code } from "@connectrpc/connect";
 import type { SeekResponse } from "./api.js";
 import { sleep } from "./async.js";
-import { Batching, type BatchOptions } from "./batching.js";
+import { Batching } from "./batching.js";
 import { Calls, type Call } from "./calls.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { integer, TapedeckError } from "./errors.js";
 import { checkFields } from "./fields.js";
 import type { Lease } from "./leases.js";
-import { Member, type MemberOptions } from "./member.js";
+import { Member } from "./member.js";
 import { Message } from "./message.js";
-import { batchOptions, checkSignalOnly, closeOptions, nackOptions, runOptions, subscriberOptions } from "./options.js";
+import {
+  batchOptions,
+  checkSignalOnly,
+  closeOptions,
+  nackOptions,
+  runOptions,
+  subscriberOptions,
+  type BatchOptions,
+  type SubscriberOptions,
+} from "./options.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
 import { onAbort } from "./signal.js";
 import { Turns } from "./turns.js";
-
-export interface SubscriberOptions extends MemberOptions {
-  /** Ends the iteration or `run` without an error, after the messages that are being processed. */
-  signal?: AbortSignal;
-  /**
-   * Limits the time for one message or batch. At the limit, its `signal` aborts and it is nacked. `run` goes on without
-   * waiting for that call, which can then overlap with later ones. A `for await` loop cannot go on, so the
-   * subscriber leaves and the loop throws. Default: no limit, so a handler that hangs blocks its partition or key.
-   */
-  maxExtensionMs?: number;
-}
 
 /** A message from a subscription. Its lease is renewed until the first call of `ack`, `nack` or `reject`. */
 export class Delivery extends Message {

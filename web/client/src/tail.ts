@@ -7,47 +7,10 @@ import type { Connection } from "./connection.js";
 import { integer, invalid, TapedeckError } from "./errors.js";
 import { checkFields } from "./fields.js";
 import { Message, toTimestamp } from "./message.js";
-import { tailOptions } from "./options.js";
+import { tailOptions, type TailCursor, type TailOptions, type TailPosition } from "./options.js";
 import { onAbort } from "./signal.js";
 import { onDataKey } from "./stream.js";
 import { lacksProcedure } from "./version.js";
-
-/** The next offset of a partition, or a time if the partition has been unavailable since the start. */
-export type TailPosition = { partition: number; offset: bigint } | { partition: number; time: Date };
-
-/** A reader's place in a topic. Partitions without a position are read from offset 0. */
-export interface TailCursor {
-  /** If set, reading fails with NotFound once the topic has been deleted and created again. */
-  topicId?: bigint;
-  /** If set, reading fails with NotFound in another cluster, where a topic can have the same ID. */
-  clusterId?: bigint;
-  positions: TailPosition[];
-  /** If set, reading starts this many messages before the positions. The search for them was not over. */
-  last?: number;
-}
-
-export interface TailOptions {
-  /**
-   * A Date selects the first message appended at or after that time. `{ last: 10 }` selects the newest ten messages
-   * that pass the filter. Default: "latest".
-   */
-  from?: "earliest" | "latest" | Date | { last: number } | TailCursor;
-  /** Ends the iteration when it has caught up. An abort of `signal` before then makes it throw. */
-  stopAtEnd?: boolean;
-  /** Is called once, when the iteration has yielded every message that was published before the tail was opened. */
-  onCaughtUp?: () => void;
-  /** Selects messages by their attributes, like the filter of a subscription. */
-  filter?: string;
-  /** The limits of one response. Default: 1,000 messages and 1 MiB. */
-  maxMessages?: number;
-  maxBytes?: number;
-  /** Cancels the opening, or ends the iteration. */
-  signal?: AbortSignal;
-  /** Gets the offsets [from, to) that were deleted before they were read. */
-  onSkipped?: (range: { partition: number; from: bigint; to: bigint }) => void;
-  /** Gets the errors that are retried: a broken stream, or an unavailable partition. */
-  onError?: (error: TapedeckError) => void;
-}
 
 type Request = MessageInitShape<typeof TailRequestSchema>;
 

@@ -1,7 +1,7 @@
 // Package resolve finds the topic and partitions that a client's request names, so that all calls refuse the same
 // names with the same errors.
 //
-// A node's catalog can be behind. The caller must repeat a failed lookup in a fresh catalog before it refuses a request.
+// A node's catalog can be behind, so the caller must repeat a failed lookup in a fresh one before it refuses.
 package resolve
 
 import (

@@ -26,6 +26,7 @@
 // callTable (open requests), segmentReader (reads, scrub and repair), copier (replica copies),
 // tiering and placement. They share an env: the settings, and the time and effects of the step.
 // Parts that need nothing of the shard are in internal packages, such as liveness, link, stall, boots and nodelimit.
+// A part with timed work has a line in visitTimers.
 //
 // Invariants kept here: a group's replica is created from the catalog once and
 // recorded in the journal before its first write; a packet is taken only from the

@@ -337,7 +337,10 @@ func (s *Shard) catalogMoved() bool {
 
 // tick carries out everything whose moment has come.
 func (s *Shard) tick() {
-	now := s.now.Mono
+	s.visitTimers(&timerVisitor{doesWork: true, now: s.now.Mono})
+}
+
+func (s *Shard) tickHeartbeats() {
 	if s.heard >= min(s.beatAt, s.heartbeats.checkAt) {
 		s.heartbeats.check()
 	}
@@ -346,6 +349,11 @@ func (s *Shard) tick() {
 	} else if s.beatAt != model.Never && s.heartbeats.isOverdue() {
 		s.heartbeats.send()
 	}
+}
+
+// tickAlarms ticks the members whose alarm is due.
+func (s *Shard) tickAlarms() {
+	now := s.now.Mono
 	for len(s.alarms) > 0 && s.alarms[0].at <= s.heard {
 		a := heap.Pop(&s.alarms).(alarm)
 		m := a.member
@@ -368,32 +376,23 @@ func (s *Shard) tick() {
 		}
 		s.plan(m)
 	}
-	if now >= s.helloAt {
-		s.hello()
+}
+
+// nextAlarm returns the earliest alarm of a member, and discards the outdated ones before it.
+func (s *Shard) nextAlarm() model.Mono {
+	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
+		heap.Pop(&s.alarms) // overtaken by a later plan
 	}
-	if now >= s.announceAt {
-		s.announce()
+	if len(s.alarms) == 0 {
+		return model.Never
 	}
-	if now >= s.peers.tellAt {
-		s.peers.tellAll()
-	}
+	return s.alarms[0].at
+}
+
+func (s *Shard) advanceReadWindows() {
 	for _, p := range s.peers.all {
 		s.calls.advanceReadWindow(p)
 	}
-	s.clockTick()
-	s.journal.tick()
-	s.journal.lookAtDisk()
-	if now >= s.livesAt {
-		s.saveLives()
-	}
-	s.reader.tick()
-	s.tiering.tick()
-	s.fitness.tick(s)
-	s.placement.tick()
-	s.kafkaLeaders.Tick()
-	s.recovery.Tick()
-	s.watchServer.Tick()
-	s.gate.Tick()
 }
 
 // beat sends the node's heartbeats and ticks its leaders. A node that is late beats once for all the intervals that
@@ -464,15 +463,9 @@ func (s *Shard) plan(m *member) {
 
 // wake asks for a Tick at the next moment that matters.
 func (s *Shard) wake() {
-	at := min(s.beatAt, s.helloAt, s.gate.Next(), s.journal.next(s.founding != nil), s.livesAt, s.reader.next(),
-		s.announceAt, s.peers.tellAt, s.journal.disk.At, s.tiering.next(), s.placement.tickAt, s.heartbeats.checkAt,
-		s.kafkaLeaders.Next(), s.watchServer.Next(), s.recovery.Next())
-	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
-		heap.Pop(&s.alarms) // overtaken by a later plan
-	}
-	if len(s.alarms) > 0 {
-		at = min(at, s.alarms[0].at)
-	}
+	v := timerVisitor{earliest: model.Never}
+	s.visitTimers(&v)
+	at := v.earliest
 	if at != s.woken || at <= s.now.Mono { // the timer for a moment that has come may have fired already
 		s.woken = at
 		s.emit(Wake{at})

@@ -23,3 +23,17 @@ func TestWorkThatATickMakesDueAtOnceGetsAnotherTick(t *testing.T) {
 		t.Fatalf("the next tick is at %d; want %d", n.wake, r.now)
 	}
 }
+
+func TestTimersDoNotAllocateWhileNothingIsDue(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.run(time.Second)
+	s := r.nodes["n1"].s
+	allocations := testing.AllocsPerRun(20, func() {
+		s.tick()
+		s.wake()
+	})
+	if allocations > 0 {
+		t.Errorf("an idle tick and wake allocate %v times", allocations)
+	}
+}

@@ -57,7 +57,7 @@ type delivery interface {
 
 	// assign returns the partitions that get a new owner now.
 	assign(h host.Group) []change
-	// awaitsMembers reports whether an ack or a report may allow an assignment, or end a seek's barrier.
+	// awaitsMembers reports whether an ack or a report may allow an assignment, or end the wait after a seek.
 	awaitsMembers() bool
 	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
 	endSessions(leaves []leaving, t *terms) []lapse

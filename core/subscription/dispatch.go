@@ -174,6 +174,7 @@ func (d *sharedDelivery) release(session uint64, scope *call.Scope) {
 
 func (d *sharedDelivery) forgetSessions() {
 	d.workers.prune(d.st)
+	d.seekWait.forgetSessions(d.st)
 	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return d.st.session(r.session) == nil })
 }
 
@@ -187,17 +188,7 @@ func (d *sharedDelivery) audit(a *audit.Report) {
 
 func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 	t := d.m.terms(h, d.st.id)
-	at := d.backlog(h, &t).expires
-	if d.barrier.generation != 0 {
-		for _, end := range []model.Mono{d.barrier.until, d.earlierReportsEnd(&t)} {
-			if end > h.Now() {
-				at = min(at, end)
-			}
-		}
-	}
-	if d.seekedLeases.until > h.Now() {
-		at = min(at, d.seekedLeases.until)
-	}
+	at := min(d.backlog(h, &t).expires, d.seekWait.nextDeadline(h.Now()))
 	for _, r := range d.reservations {
 		if r.expires > h.Now() {
 			at = min(at, r.expires)

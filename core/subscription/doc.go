@@ -13,6 +13,7 @@
 //	state.go    replicated state and its snapshot; intervals.go  sets of offsets
 //	command.go  raft entries and their codec; apply.go what they do
 //	machine.go  requests from Handle to Reply, proposals, leadership
+//	notes.go    what a replica knows of the state, and Apply cannot reach
 //	lead.go     the leader's memory; advance.go what the leader proposes by itself
 //	grant.go, ack.go, manage.go   pulls; acks, nacks and extensions; seeks and sessions
 //	handover.go members' reports, and the waits for their handlers
@@ -34,18 +35,18 @@
 //	allowance.go       how many messages a member and each of its partitions may get
 //	ordered_assign.go  who should own which partition, and how often that may change
 //
-// Shared mode implements it in:
+// Shared mode keeps its leases in core/internal/lease, and implements the interface in:
 //
 //	compete.go, giveback.go  pulls; nacks, extensions and ends of leases
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
 //	offer.go      the order of a grant; reserve.go  ranges for one pull; lookahead.go  passing busy keys
 //	scope.go      pulls of only some partitions
-//	runs.go       leases of many messages
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
-//	shared.go     leases in the state; share.go  their entries; detached.go  leases without a session
-//	buffered.go   consumers that cannot drop messages; exactly_once.go  confirmed acks, nacks and extensions
+//	shared.go     what a pull takes; share.go  lease entries; ack_leases.go  acks that name deliveries
+//	detached.go   pulls of consumers without heartbeats; offset_sets.go  conversions for package lease
+//	buffered.go   members that reconnect; exactly_once.go  confirmed acks, nacks and extensions
 //	unread.go     leases of messages that a stream's consumer has not read yet
-//	buffered_seek.go  the wait for buffering consumers after a seek
+//	seek_wait.go  the wait for running handlers after a seek
 //
 // The replicated state has one released layout for both modes, so Apply still tells them apart.
 //

@@ -210,3 +210,30 @@ func TestAnOldSeekDelaysNothingAfterAFailover(t *testing.T) {
 	b.failover()
 	b.wantGave(b.draw("b", 1, 1, 4, "x"), got{0, 1})
 }
+
+func TestASeekAwaitsReportsAndBufferedMessagesTogether(t *testing.T) {
+	for _, reportsFirst := range []bool{true, false} {
+		b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+		buffered := b.bufferedPull("pubsub", 1, 1)
+		b.report("native", call.MemberReport{Generation: b.grant("native", 0).Generation})
+		b.seek(0, 0)
+		generation := b.seek(0, 0) // the second seek finds no lease, but the message is still buffered
+
+		steps := []func(){
+			func() { b.report("native", call.MemberReport{Generation: generation}) },
+			func() { b.ackNamed(buffered, 0) },
+		}
+		if !reportsFirst {
+			slices.Reverse(steps)
+		}
+		for i, settle := range steps {
+			if room := b.grant("other", 0).Room; room != 0 {
+				t.Fatalf("reportsFirst is %v: after %d steps, another member has room for %d", reportsFirst, i, room)
+			}
+			settle()
+		}
+		if b.grant("other", 0).Room == 0 {
+			t.Errorf("reportsFirst is %v: the wait goes on after both have settled", reportsFirst)
+		}
+	}
+}

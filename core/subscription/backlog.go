@@ -17,16 +17,17 @@ type backlog struct {
 	leased     uint64
 	members    map[uint64]*memberBacklog // by session number; only members with leases
 	partitions []partitionBacklog
-	suspects   map[place]bool // ready for their isolated last attempt
-	supply     *supply        // nil until needed, and after a pull has reported a read
+	isolated   map[place]isolation // the messages that are ready for an isolated last attempt
+	suspects   int                 // among those
+	supply     *supply             // nil until needed, and after a pull has reported a read
 }
 
 type memberBacklog struct {
-	leased   uint64
-	bytes    uint64     // of the leased messages whose size is known
-	keyReady bool       // a message is ready whose key this member holds
-	isolated bool       // the member holds a suspect
-	since    model.Mono // when its oldest lease began; 0: it has none
+	leased       uint64
+	bytes        uint64 // of the leased messages whose size is known
+	keyReady     bool   // a message is ready whose key this member holds
+	holdsSuspect bool
+	since        model.Mono // when its oldest lease began; 0: it has none
 }
 
 type partitionBacklog struct {
@@ -34,7 +35,7 @@ type partitionBacklog struct {
 	// only the first message of each key counts.
 	ready uint64
 	keys  lease.Availability // the zero value without key order, or if every tracked message is leased
-	heads intervals          // with key order, the messages that ready counts, except suspects
+	heads intervals          // with key order, the messages that ready counts, except isolated ones
 }
 
 // member returns a session's summary, which is zero if it holds no lease.
@@ -58,7 +59,7 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 	}
 	b := &backlog{applied: d.m.lead.applied, attempts: t.attempts, expires: d.nextRedelivery(now),
 		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.partitions)),
-		suspects: map[place]bool{}}
+		isolated: map[place]isolation{}}
 	for i := range d.st.partitions {
 		part := d.noted(model.Partition(i))
 		switch leased := b.addLeases(part, t); {
@@ -84,7 +85,7 @@ func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
 				mb = &memberBacklog{}
 				b.members[session] = mb
 			}
-			mb.isolated = mb.isolated || p.isSuspect(p.failure(l.From), t)
+			mb.holdsSuspect = mb.holdsSuspect || p.isolationOf(p.failure(l.From), t) == suspect
 		}
 		if mb.since == 0 || l.Since < mb.since {
 			mb.since = l.Since
@@ -110,9 +111,7 @@ func (b *backlog) addUnordered(p notedPartition, n model.Partition, now model.Mo
 		untracked--
 		if !p.withheld(f.offset, now, t) {
 			*ready++
-			if p.isSuspect(f, t) {
-				b.suspects[place{n, f.offset}] = true
-			}
+			b.addIsolated(place{n, f.offset}, p.isolationOf(f, t))
 		}
 	}
 	*ready += min(untracked, p.windowRoom())
@@ -124,7 +123,7 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 		switch {
 		case p.withheld(o, now, t):
 			return lease.Withheld
-		case p.isSuspect(p.failure(o), t):
+		case p.isolationOf(p.failure(o), t) != notIsolated:
 			return lease.Isolated
 		}
 		return lease.Ready
@@ -132,7 +131,7 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 	pb.heads = intervalsOf(pb.keys.Heads)
 	pb.ready = pb.heads.within(0, noEnd) + uint64(len(pb.keys.Isolated))
 	for _, o := range pb.keys.Isolated {
-		b.suspects[place{n, o}] = true
+		b.addIsolated(place{n, o}, p.isolationOf(p.failure(o), t))
 	}
 	for session := range pb.keys.Holders { // order: it only sets flags
 		b.members[session].keyReady = true
@@ -142,17 +141,6 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 // withheld reports whether a message is delayed or is being dead-lettered.
 func (p notedPartition) withheld(o model.Offset, now model.Mono, t *terms) bool {
 	return p.delayEnd(o) > now || p.closed(o, t.attempts)
-}
-
-// isSuspect reports whether a message has one attempt left and its previous attempt ended
-// without a nack. f may be nil. After a crash or an expired lease the cause is
-// unknown, so a suspect gets its last attempt in isolation. Probes need no isolation, because they use no attempt.
-func (p notedPartition) isSuspect(f *failure, t *terms) bool {
-	if !f.hasOneAttemptLeft(t) {
-		return false
-	}
-	// A share consumer's leases end with a backoff even if nobody has nacked them.
-	return p.delayEnd(f.offset) == 0 || (t.shareGroup && (f.cause == causeTimedOut || f.cause == causeMemberLost))
 }
 
 // windowRoom returns the number of further messages that a partition can track.
@@ -175,13 +163,6 @@ func (pb *partitionBacklog) unavailable(p notedPartition, session uint64, now mo
 	}
 	out.addAll(withheld, 0)
 	return out
-}
-
-// isolates reports whether a member of a shared subscription must finish its messages
-// before it gets more: it holds a suspect, or a suspect needs a member without leases.
-func (b *backlog) isolates(session uint64) bool {
-	mb := b.member(session)
-	return mb.isolated || mb.leased > 0 && len(b.suspects) > 0
 }
 
 func (d *sharedDelivery) memberStatus(h host.Group, mb *member) memberStatus {

@@ -155,6 +155,7 @@ type terms struct {
 	probing bool   // it is open
 	quota   uint64 // new leases that a pause or the breaker allows; see memberTerms
 
+	keyed      bool        // shared mode keeps the messages of a key in order
 	shareGroup bool        // a Kafka share group uses the subscription
 	discards   bool        // see model.SubscriptionSettings.Discards
 	scope      *call.Scope // of the pull that is being served
@@ -177,7 +178,7 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
 		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
 		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), quota: breaker.Unlimited,
-		shareGroup: s.ShareGroup != "", discards: s.Discards(),
+		keyed: s.KeyOrdered, shareGroup: s.ShareGroup != "", discards: s.Discards(),
 	}
 	t.maxBackoff = max(t.minBackoff, cmp.Or(s.MaxBackoff, model.DefaultMaxBackoff))
 	t.session = min(max(t.session, minSessionTimeout), maxSessionTimeout)

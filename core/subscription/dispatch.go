@@ -129,7 +129,7 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 		return false
 	}
 	want := min(uint64(req.MaxMessages), b.room(s.joined, t))
-	if len(b.suspects) > 0 {
+	if b.suspects > 0 {
 		want = min(want, 1)
 	}
 	pulls, reserved := d.reservedAhead(req.Scope)
@@ -164,7 +164,7 @@ func (d *sharedDelivery) demand(req *call.Grant, b *backlog) uint64 {
 
 // searches reports whether pulls need particular messages, which any number of others may precede.
 func (d *sharedDelivery) searches(b *backlog) bool {
-	return d.st.keyed || d.ls.settings.Filter != "" || len(b.suspects) > 0
+	return d.st.keyed || d.ls.settings.Filter != "" || b.suspects > 0
 }
 
 // release ends a pull's reservation.

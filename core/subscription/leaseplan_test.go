@@ -21,3 +21,18 @@ func TestSuspectsDoNotOvertakeTheCursor(t *testing.T) {
 		})
 	}
 }
+
+func TestAShareGroupIsolatesEveryLastAttempt(t *testing.T) {
+	b := configured(t, 1, model.SubscriptionSettings{
+		Mode: model.ModeShared, ShareGroup: "g", MaxAttempts: 2, DeadLetterTopic: "dead"})
+	b.giveBack("a", b.draw("a", 0, 3, 3), time.Second, 0, 1)
+	b.Advance(model.DefaultSessionTimeout) // offset 2 becomes a suspect
+	b.Settle()
+
+	b.wantGave(b.draw("b", 0, 5, 5), got{2, 2})
+	b.wantGave(b.lease("b", 5, span(0, 0, 5))) // it holds the suspect
+	// A member that holds a nacked message's last attempt gets more.
+	b.wantGave(b.draw("c", 0, 5, 5), got{0, 2})
+	b.wantGave(b.lease("c", 5, span(0, 0, 5)), got{1, 2})
+	b.wantGave(b.lease("c", 5, span(0, 0, 5)), got{3, 1}, got{4, 1})
+}

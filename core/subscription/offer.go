@@ -46,7 +46,7 @@ func (d *sharedDelivery) nextTurn(h host.Group, c *competing, mb memberBacklog, 
 		t.newFirst = t.newFirst != (d.ls.gate.ProbesSent()%2 == 0)
 		t.sweeps, t.lookAhead = true, d.st.keyed
 		t.headsOnly = b.hasHeads()
-	case len(b.suspects) > 0:
+	case b.suspects > 0:
 	case !d.st.keyed:
 		t.newFirst, t.sweeps = t.newFirst != d.redelivered, true
 	case compat.Active(h.Catalog()) >= compat.V3 && d.looksAhead(c, mb, h.Now()):

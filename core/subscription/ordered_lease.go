@@ -361,7 +361,7 @@ func (p notedPartition) isolationEnd(t *terms) model.Offset {
 		return p.cursor + 1
 	}
 	for i := range p.failed {
-		if f := &p.failed[i]; p.isSuspect(f, t) {
+		if f := &p.failed[i]; p.isolationOf(f, t) == suspect {
 			return f.offset + 1
 		}
 	}

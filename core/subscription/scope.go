@@ -54,12 +54,13 @@ func (d *sharedDelivery) startAtRandom(h host.Group, scope *call.Scope) {
 // yieldsToSuspect reports whether a pull must let one of its member's other scopes go first. A suspect needs a member
 // without leases, which a backlog in another scope would otherwise never leave it.
 func (c *competing) yieldsToSuspect(req *call.Grant, b *backlog, mb memberBacklog, now model.Mono) bool {
-	if req.Scope == nil || len(b.suspects) == 0 {
+	if req.Scope == nil || b.suspects == 0 {
 		return false
 	}
 	hasSuspect := false
-	for at := range b.suspects { // order: any will do
-		if hasSuspect = req.Scope.Has(at.partition); hasSuspect {
+	for at, level := range b.isolated { // order: any will do
+		if level == suspect && req.Scope.Has(at.partition) {
+			hasSuspect = true
 			break
 		}
 	}

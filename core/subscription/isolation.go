@@ -1,0 +1,80 @@
+package subscription
+
+// A crash fails every message that a member holds. So that good messages are not dead-lettered with the one that
+// caused it, a message can be isolated for its last attempt. isolationOf is the rule. In shared mode, the backlog lists
+// the isolated messages that are ready, and a lease entry gives each to a pull of its own. No other pull takes them.
+
+// isolation is how far a message is kept from others. Each level includes the ones before it.
+type isolation uint8
+
+const (
+	notIsolated isolation = iota
+	alone                 // it is the only message of its pull
+	suspect               // its member holds no other message until it has settled this one
+)
+
+// isolationOf returns what the next delivery of a message needs. f may be nil.
+func (p notedPartition) isolationOf(f *failure, t *terms) isolation {
+	// Probes need no isolation, because they use no attempt.
+	isLastAttempt := f != nil && f.attempts+1 == t.attempts && !t.probing
+	if !isLastAttempt {
+		return notIsolated
+	}
+	// A nack starts a delay, but a share consumer's leases end with one even if nobody has nacked them.
+	wasLost := f.cause == causeTimedOut || f.cause == causeMemberLost
+	if p.delayEnd(f.offset) == 0 || (t.shareGroup && wasLost) {
+		return suspect
+	}
+	// This is what Kafka does. With key order, the pull could get nothing while the message waits for its key.
+	if t.shareGroup && !t.keyed {
+		return alone
+	}
+	return notIsolated
+}
+
+// addIsolated lists a message that is ready, if it is isolated.
+func (b *backlog) addIsolated(at place, level isolation) {
+	if level != notIsolated {
+		b.isolated[at] = level
+	}
+	if level == suspect {
+		b.suspects++
+	}
+}
+
+// isolates reports whether a member of a shared subscription must finish its messages
+// before it gets more: it holds a suspect, or a suspect needs a member without leases.
+func (b *backlog) isolates(session uint64) bool {
+	mb := b.member(session)
+	return mb.holdsSuspect || (mb.leased > 0 && b.suspects > 0)
+}
+
+// assignIsolated reduces a pull to one isolated message that it has read and no earlier pull of the entry takes.
+// It returns that message's isolation, or notIsolated if the pull is unchanged. isIdle says that the member holds nothing.
+func (l *leasePlan) assignIsolated(p *leasePull, isIdle bool) isolation {
+	if len(l.assigned) == len(l.backlog.isolated) {
+		return notIsolated
+	}
+	var chosen leaseSpan
+	level := notIsolated
+	for _, span := range p.spans {
+		part := l.noted(span.partition)
+		// The message at the cursor goes before a suspect, which stops all other deliveries to the member. At the
+		// limit of acked ranges, it may be the only one whose ack is accepted.
+		mayTakeSuspect := isIdle && !l.eligible(part, part.cursor)
+		for i := part.failedAt(span.from); i < len(part.failed) && part.failed[i].offset < span.to; i++ {
+			at := place{span.partition, part.failed[i].offset}
+			needs := l.backlog.isolated[at]
+			// Suspects are preferred, because busy members get nothing while one waits.
+			if needs > level && !l.assigned[at] && (needs != suspect || mayTakeSuspect) {
+				chosen = span.slice(at.offset, at.offset+1)
+				level = needs
+			}
+		}
+	}
+	if level != notIsolated {
+		l.assigned[place{chosen.partition, chosen.from}] = true
+		p.spans = []leaseSpan{chosen}
+	}
+	return level
+}

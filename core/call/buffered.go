@@ -18,7 +18,7 @@ type Buffered struct {
 	On bool
 	// Stream identifies the connection of a member that can reconnect; 0: it cannot. Such a member's session lasts
 	// while it has leases. The responses of an earlier stream may be lost, so a later one continues a key only after
-	// those leases have ended. The member holds the messages even of a pull without a sequence number.
+	// those leases have ended. Without a sequence number or a stated kind, a stream means ConsumerShare.
 	Stream uint64
 	// OnePerKey holds a key's next message back until this lease has ended, for a consumer that can reorder messages.
 	OnePerKey bool

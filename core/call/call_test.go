@@ -53,6 +53,9 @@ func fill(v reflect.Value, n *int) {
 		v.SetInt(int64(-*n))
 	case reflect.Uint8, reflect.Uint16:
 		v.SetUint(uint64(*n % 200))
+		if v.Type() == reflect.TypeFor[Consumer]() { // its decoder refuses unknown values
+			v.SetUint(uint64(ConsumerShare))
+		}
 	case reflect.Uint32, reflect.Uint64:
 		v.SetUint(uint64(*n) << 20)
 	default:

@@ -145,6 +145,8 @@ type (
 		// Client is shown with the member from cluster version 6 on.
 		Client ClientInfo
 		Scope  *Scope // it needs Detached, and no PullSequence
+		// Consumer must fit Detached, Buffered and PullSequence.
+		Consumer Consumer
 	}
 	// PullResult holds whole batches per range; only [From, To) is delivered.
 	PullResult struct {

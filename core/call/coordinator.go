@@ -41,6 +41,7 @@ type Grant struct {
 	Client      ClientInfo  // it needs cluster version 6
 	Incremental Incremental // it needs cluster version 6
 	Scope       *Scope
+	Consumer    Consumer // it needs cluster version 7
 }
 
 // Granted answers Grant. With a PullSequence seen before, Ranges are those of
@@ -93,6 +94,7 @@ type Deliver struct {
 	ReadTime time.Duration
 	Buffered Buffered // it needs cluster version 6
 	Scope    *Scope
+	Consumer Consumer // it needs cluster version 7
 }
 
 // Delivered answers Deliver: the ranges that may go out, each a part of one of

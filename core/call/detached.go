@@ -12,7 +12,7 @@ import (
 //   - A lease ends only by an ack, a nack, a seek or its deadline, and any caller can extend it.
 //   - After a lease expires, the message waits for the backoff, as after a nack.
 //   - A pull without a sequence number holds its messages and keys by itself, so unrelated
-//     callers can use one member name in turn. Buffered.Stream changes that.
+//     callers can use one member name in turn. ConsumerShare is the exception.
 //   - With key order, an ack takes effect once the earlier messages of its key are acked. If
 //     one of them is redelivered instead, so is the acked message.
 type Detached struct {

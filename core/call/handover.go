@@ -85,7 +85,8 @@ func grantFields() tagged.Fields[any] {
 		tagged.Value(1, "flow control per partition", compat.V5, flow, code),
 		tagged.Value(2, diagnosing, compat.V6, client, codeClientInfo),
 		tagged.Value(3, incrementalGrant, compat.V6, incremental, codeIncremental),
-		scopeField(4, func(m *Grant) **Scope { return &m.Scope }))
+		scopeField(4, func(m *Grant) **Scope { return &m.Scope }),
+		consumerField(5, func(m *Grant) *Consumer { return &m.Consumer }))
 }
 
 func deliverFields() tagged.Fields[any] {
@@ -94,7 +95,8 @@ func deliverFields() tagged.Fields[any] {
 	return tagged.Of(
 		tagged.Value(1, "the duration of a pull's reads", compat.V5, readTime, (*wire.Codec).Duration),
 		tagged.Value(2, "a buffered pull", compat.V6, buffered, CodeBuffered),
-		scopeField(3, func(m *Deliver) **Scope { return &m.Scope }))
+		scopeField(3, func(m *Deliver) **Scope { return &m.Scope }),
+		consumerField(4, func(m *Deliver) *Consumer { return &m.Consumer }))
 }
 
 func grantedFields() tagged.Fields[any] {

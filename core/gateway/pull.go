@@ -30,8 +30,8 @@ func (g *Gateway) pull(rq *request, c *call.Pull) {
 		g.reply(rq, nil, err)
 		return
 	}
-	if c.Buffered != (call.Buffered{}) && (!c.Buffered.On || c.Detached == nil) {
-		g.reply(rq, nil, model.Invalid("buffered", "must be on, and requires detached leases"))
+	if err := call.CheckConsumer(c); err != nil {
+		g.reply(rq, nil, err)
 		return
 	}
 	if err := validateScope(c); err != nil {

@@ -5,20 +5,23 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // This file has the members' part of call.Buffered. See lease.Policy for the leases themselves.
 
-// leaseFields are the fields that cluster version 6 adds to a lease entry.
+// leaseFields are the fields that cluster versions 6 and 7 add to a lease entry.
 func leaseFields() tagged.Fields[command] {
 	pulls := func(c command) []leasePull { return c.(*leaseCommand).pulls }
 	return tagged.Of(
 		tagged.Each(1, "a buffered pull", compat.V6, pulls,
 			func(p *leasePull) *call.Buffered { return &p.buffered }, call.CodeBuffered),
 		tagged.Each(2, "exactly-once delivery", compat.V6, pulls,
-			func(p *leasePull) *exactlyOnceSetting { return &p.exactlyOnce }, codeExactlyOnceSetting))
+			func(p *leasePull) *exactlyOnceSetting { return &p.exactlyOnce }, codeExactlyOnceSetting),
+		tagged.Each(3, "a pull that states its consumer", compat.V7, pulls,
+			func(p *leasePull) *call.Consumer { return &p.consumer }, call.CodeConsumer))
 }
 
 // changeStream notes the stream of a member's pull. If it is another one, the member's leases block their keys.
@@ -35,7 +38,7 @@ func (s *subscription) changeStream(mb *member, stream uint64) {
 // keepsSession reports whether a silent member stays, so that its leases still count toward its limits when it
 // reconnects.
 func (s *subscription) keepsSession(mb *member) bool {
-	if mb.stream == 0 {
+	if mb.stream == 0 && !lease.PolicyOf(mb.consumer, false).ParallelPulls {
 		return false
 	}
 	leased, _ := s.held(mb.joined)
@@ -54,5 +57,17 @@ func (s *subscription) codeBuffered(c *wire.Codec) {
 	}
 	for p := range s.partitions {
 		s.partitions[p].leases.CodeBuffered(c)
+	}
+}
+
+// hasConsumers reports whether a snapshot of the subscription needs cluster version 7.
+func (s *subscription) hasConsumers() bool {
+	return slices.ContainsFunc(s.members, func(mb member) bool { return mb.consumer != call.ConsumerNative })
+}
+
+// codeConsumers codes the fields that follow a subscription's controls in snapshot format 14.
+func (s *subscription) codeConsumers(c *wire.Codec) {
+	for i := range s.members {
+		call.CodeConsumer(c, &s.members[i].consumer)
 	}
 }

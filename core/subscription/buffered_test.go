@@ -145,3 +145,23 @@ func TestSeekWaitsWhileBufferedMessagesAreSettled(t *testing.T) {
 		wantBlocked(false)
 	}
 }
+
+func TestAShareConsumerKeepsItsSessionThroughTheUpgrade(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{})
+	pull := &call.Pull{Consumer: call.ConsumerShare, Detached: &call.Detached{}, Buffered: call.Buffered{On: true}}
+	b.grant("a", 0)
+	for i, version := range []compat.Version{compat.V6, compat.V7} {
+		b.Cat.Cluster = version
+		offset := model.Offset(i)
+		req := b.detachedRead(0, offset, offset+1)
+		req.Consumer, req.Buffered = call.EncodeConsumer(pull, version)
+		b.wantGave(must[*call.Delivered](b, req), got{offset, 1})
+		b.restartFromSnapshot()
+		b.wantSnapshotVersion(version)
+
+		b.keepAlive(2 * model.DefaultSessionTimeout)
+		if members := b.view().Members; len(members) != 1 || members[0].Leased != uint64(i+1) {
+			t.Fatalf("at version %d the members are %+v; want one with %d leases", version, members, i+1)
+		}
+	}
+}

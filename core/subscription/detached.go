@@ -22,10 +22,11 @@ func (d *sharedDelivery) superseded(mb *member, req *call.Deliver, entry []lease
 	return req.PullSequence < d.worker(mb.id).sequence || hasMessages || slices.ContainsFunc(entry, isRival)
 }
 
-// keyHolder returns the session whose keys a pull may continue, or 0 for a pull that holds its
-// messages by itself.
+// keyHolder returns the session whose keys a pull may continue, or 0 if it continues none.
 func keyHolder(req *call.Grant, session uint64) uint64 {
-	if lease.PolicyOf(req.Detached != nil, req.PullSequence, call.Buffered{}).HeldByPull {
+	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, call.Buffered{})
+	// Parallel pulls could arrive in any order.
+	if policy := lease.PolicyOf(consumer, false); policy.HeldByPull || policy.ParallelPulls {
 		return 0
 	}
 	return session

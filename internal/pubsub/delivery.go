@@ -59,6 +59,7 @@ func (s *server) pull(ctx context.Context, stream connect.ServerStream, members 
 	pull := &call.Pull{Subscription: sub.Ref(), Member: member, Client: clientinfo.Of(ctx), Unpacked: true,
 		MaxMessages: min(uint32(req.GetMaxMessages()), maxPullMessages),
 		MaxBytes:    s.backend.ReadLimitFor(ctx, maxPullBytes),
+		Consumer:    call.ConsumerPubSubPull,
 		Buffered:    call.Buffered{On: true},
 		Detached:    &call.Detached{Lease: cmp.Or(sub.Settings.AckDeadline, model.DefaultAckDeadline)}}
 	if !req.GetReturnImmediately() { //nolint:staticcheck // Deprecated, but clients still send it.

@@ -136,7 +136,8 @@ func (p *pullStream) deliver(ctx context.Context, maxBytes uint32) error {
 	p.subscription.Store(sub)
 	onePerKey := sub.exactlyOnce() && library(p.client.Version).reordersWithExactlyOnce()
 	pull := &call.Pull{Subscription: sub.Ref(), Member: p.member.name, PullSequence: p.member.sequence, Unpacked: true,
-		Client: p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream, OnePerKey: onePerKey},
+		Consumer: call.ConsumerPubSubStream,
+		Client:   p.client, Buffered: call.Buffered{On: true, Stream: p.member.stream, OnePerKey: onePerKey},
 		MaxMessages: maxStreamBatch, MaxBytes: s.backend.ReadLimitFor(ctx, maxBytes),
 		Wait:        s.backend.BoundWait(ctx, pullWait),
 		MaxInFlight: uint32(min(max(p.first.GetMaxOutstandingMessages(), 0), math.MaxUint32)),

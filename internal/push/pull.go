@@ -66,7 +66,7 @@ func (w *Worker) pull(now model.Mono, messages int, e *Effects) {
 	}
 	q := &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Client: w.Client, Unpacked: true, Wait: pullWait,
 		MaxMessages: uint32(min(messages, w.room())), MaxBytes: uint32(min(maxPullBytes, w.maxBytes-w.heldBytes)),
-		Detached: &call.Detached{Lease: w.lease()}}
+		Consumer: call.ConsumerPush, Detached: &call.Detached{Lease: w.lease()}}
 	if w.breaker.paused() && len(w.ready) > 0 {
 		q.Wait = 0 // the probe has a message to fall back on
 	}

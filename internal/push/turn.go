@@ -37,7 +37,7 @@ func (w *Worker) Drained() bool { return w.puller.drained && w.puller.retry.dela
 // when it ends, whatever its outcome.
 func (w *Worker) Peek() *call.Pull {
 	return &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Client: w.Client, Peek: true, Wait: time.Minute,
-		MaxMessages: 1, MaxBytes: 1, Detached: &call.Detached{Lease: w.lease()}}
+		MaxMessages: 1, MaxBytes: 1, Consumer: call.ConsumerPush, Detached: &call.Detached{Lease: w.lease()}}
 }
 
 // NextPull returns the time before which a failure keeps a quiet worker from pulling.

@@ -20,21 +20,26 @@ type Policy struct {
 	Confirmed bool
 	// HeldByPull says that unrelated callers use the member's name. Each pull is then a session of its own.
 	HeldByPull bool
-	// ParallelPulls says that the member can have several pulls at once, each for other partitions.
+	// ParallelPulls says that the member can have several pulls at once, each for other partitions. Its session
+	// lasts while it has leases, so that they count toward its limits in all of them.
 	ParallelPulls bool
 }
 
-// PolicyOf returns the policy of a pull.
-func PolicyOf(isDetached bool, sequence uint64, buffered call.Buffered) Policy {
-	isShareConsumer := sequence == 0 && buffered.Stream != 0
-	return Policy{
-		OutlivesSession: isDetached,
-		SurvivesRecall:  buffered.On,
-		OnePerKey:       buffered.OnePerKey,
-		Confirmed:       isShareConsumer,
-		HeldByPull:      isDetached && sequence == 0 && !isShareConsumer,
-		ParallelPulls:   isShareConsumer,
-	}
+// PolicyOf returns the policy of a pull. onePerKey is the pull's call.Buffered.OnePerKey, which every share consumer
+// sets, and some Pub/Sub libraries with exactly-once delivery.
+func PolicyOf(consumer call.Consumer, onePerKey bool) Policy {
+	p := policies[consumer]
+	p.OnePerKey = onePerKey
+	return p
+}
+
+var policies = [...]Policy{
+	call.ConsumerNative:       {},
+	call.ConsumerPush:         {OutlivesSession: true, HeldByPull: true},
+	call.ConsumerDetached:     {OutlivesSession: true},
+	call.ConsumerPubSubPull:   {OutlivesSession: true, SurvivesRecall: true, HeldByPull: true},
+	call.ConsumerPubSubStream: {OutlivesSession: true, SurvivesRecall: true},
+	call.ConsumerShare:        {OutlivesSession: true, SurvivesRecall: true, Confirmed: true, ParallelPulls: true},
 }
 
 // stored returns the part of a policy that a table keeps with a lease, which is what a snapshot has.

@@ -32,9 +32,7 @@ func (r *round) deliver() {
 	if took := r.h.Now().Sub(r.began); took >= r.sessionTimeout() && compat.Active(r.h.Catalog()) >= compat.V5 {
 		req.ReadTime = took
 	}
-	if compat.Active(r.h.Catalog()) >= compat.V6 {
-		req.Buffered = r.req.Buffered
-	}
+	req.Consumer, req.Buffered = call.EncodeConsumer(r.req, compat.Active(r.h.Catalog()))
 	if r.shared() {
 		req.Token = r.h.Rand()
 	}

@@ -84,6 +84,7 @@ var notDrawn = map[string]string{
 	"UpdateSubscription.Settings.StuckAfter":         "only the diagnosis reads it",
 	"UpdateSubscription.KeepPushSettings":            "the tests of the catalog",
 	"Pull.Buffered":                                  "the Pub/Sub workload",
+	"Pull.Consumer":                                  "the Pub/Sub, push and share group workloads",
 	"ExtendUnread":                                   "the Pub/Sub workload",
 	"ChangeLeases":                                   "the Pub/Sub workload",
 	"CreateSubscriptionCall.Settings.ExactlyOnce":    "the Pub/Sub workload",

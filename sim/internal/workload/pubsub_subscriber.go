@@ -104,7 +104,8 @@ func (s *subscriber) request() *call.Pull {
 	}
 	q := &call.Pull{Subscription: s.load.sub.Ref(), Member: model.MemberID(s.name), PullSequence: s.sequence,
 		MaxMessages: limit, MaxInFlight: limit, Wait: 500 * time.Millisecond,
-		Detached: &call.Detached{Lease: pubsubLease}, Buffered: call.Buffered{On: true}}
+		Detached: &call.Detached{Lease: pubsubLease}, Buffered: call.Buffered{On: true},
+		Consumer: call.ConsumerPubSubStream}
 	q.Buffered.OnePerKey = s.onePerKey && !s.load.run.healed
 	switch s.kind {
 	case namedStream:
@@ -113,6 +114,7 @@ func (s *subscriber) request() *call.Pull {
 		q.Member = model.MemberID(fmt.Sprintf("%s-%d", s.name, s.stream))
 	case unaryPulls:
 		q.PullSequence = 0
+		q.Consumer = call.ConsumerPubSubPull
 	}
 	return q
 }

@@ -49,3 +49,18 @@ func TestUnreadMessagesExpireAfterAnHour(t *testing.T) {
 	b.keepAlive(time.Minute)
 	b.wantGave(b.bufferedPull("b", 0, 1), got{0, 2})
 }
+
+func TestAReturningLeaderDoesNotTakeANewLeaseForRead(t *testing.T) {
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	first := b.bufferedPull("a", 1, 1)
+	must[*call.Acked](b, &call.ExtendLeases{Target: target(), Member: "anyone", Generation: first.Generation,
+		Offsets: at(0, 0), Deliveries: []uint64{first.Delivery}, Extension: 10 * time.Second})
+	b.failover()
+	b.giveBack("anyone", first, 0, 0)
+	second := b.bufferedPull("b", 1, 1)
+	b.wantGave(second, got{0, 2})
+	b.failover()
+	if !b.isUnread(second) {
+		t.Error("the extension of the first delivery counts for the second")
+	}
+}

@@ -41,13 +41,16 @@ type Timed struct {
 	Bytes uint32 // of each message; 0: unknown
 }
 
-// each calls f for all messages of a table, in ascending order and in ranges that have one slot and one note.
+// each calls f for the leased messages of a table, in ascending order and in ranges that have one slot and one note.
 // f must not change them, and ends the iteration by returning false.
 func (ts *Timers) each(t *Table, f func(Range, *run[slot], *note) bool) {
 	notes := ts.notes.items
 	var missing note // it is due at once, so that no lease lasts for ever
 	for i := range t.slots.items {
 		r := &t.slots.items[i]
+		if !r.value.state.HasLease() {
+			continue
+		}
 		for from := r.From; from < r.To; {
 			for len(notes) > 0 && notes[0].To <= from {
 				notes = notes[1:]
@@ -86,13 +89,7 @@ func (ts *Timers) Start(t *Table, messages Range, delivery uint64, now, deadline
 	if len(ts.notes.items) >= ts.pruneAt {
 		ts.prune(t)
 	}
-	ts.update(messages, func(n *note) {
-		started := note{delivery: delivery, since: now, deadline: deadline}
-		if t.keyOrdered {
-			started.bytes = n.bytes
-		}
-		*n = started
-	})
+	ts.update(messages, func(n *note) { *n = note{delivery: delivery, since: now, deadline: deadline} })
 }
 
 // Restart starts the timers again for a repeated pull. It does not shorten a recorded extension.
@@ -115,8 +112,8 @@ func (ts *Timers) Resume(t *Table, now model.Mono, deadlineOf func(until model.W
 	var resumed runs[note]
 	ts.each(t, func(x Range, r *run[slot], earlier *note) bool {
 		n := note{delivery: r.value.delivery, since: now, deadline: deadlineOf(r.value.until)}
-		// This replica may have led before.
-		if t.keyOrdered || earlier.delivery == n.delivery {
+		// This replica may have led before, but the message may have been delivered again since.
+		if earlier.delivery == n.delivery {
 			n.bytes = earlier.bytes
 			n.wasRead = earlier.wasRead
 		}
@@ -233,9 +230,6 @@ func (ts *Timers) Deadline(t *Table) model.Mono {
 func (ts *Timers) Leases(t *Table) iter.Seq[Timed] {
 	return func(yield func(Timed) bool) {
 		ts.each(t, func(x Range, r *run[slot], n *note) bool {
-			if !r.value.state.HasLease() {
-				return true
-			}
 			l := Timed{Lease: describe(r), Since: n.since, Bytes: n.bytes}
 			l.Range = x
 			return yield(l)

@@ -15,6 +15,7 @@ func (m *Machine) Audit(a *audit.Report) {
 			a.Require(st.ref+": "+err.Error(), false)
 		}
 	}
+	a.AtMost("subscriptions with notes", len(m.notes), len(m.state.subscriptions))
 	l := m.lead
 	if l == nil {
 		return

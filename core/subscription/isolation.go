@@ -50,7 +50,7 @@ func (b *backlog) isolates(session uint64) bool {
 }
 
 // assignIsolated reduces a pull to one isolated message that it has read and no earlier pull of the entry takes.
-// It returns that message's isolation, or notIsolated if the pull is unchanged. isIdle says that the member holds nothing.
+// It returns that message's isolation, or notIsolated if the pull is unchanged. An idle member holds nothing.
 func (l *leasePlan) assignIsolated(p *leasePull, isIdle bool) isolation {
 	if len(l.assigned) == len(l.backlog.isolated) {
 		return notIsolated

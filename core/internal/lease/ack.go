@@ -47,7 +47,8 @@ type AckPlan struct {
 	Early Ranges // they become Held
 }
 
-// PlanAck decides an ack of messages below end in a table with key order. It returns false if the ack counts whole.
+// PlanAck decides an ack of messages below end in a table with key order. No plan is needed if none of the table's
+// messages below end has OutlivesSession. The caller then acks all of the messages.
 func (t *Table) PlanAck(messages Set, end model.Offset) (plan AckPlan, isNeeded bool) {
 	n, _ := t.slots.find(end)
 	items := t.slots.items[:n]

@@ -28,25 +28,33 @@
 //	                        |                      |
 //	                        +-------- recall ---> Stale
 //
-// A return is the end of a message's own lease without an ack: a nack, an expiry, or the end of the holder's session.
-// With key order, a return recalls the later messages of its key, because they must follow it again. The diagram
-// shows the main paths, and transition has all of them.
+// A return ends a lease without an ack: by a nack, an expiry, Revoke or, without OutlivesSession, the end of the
+// session. The other events need key order, in which the messages of a key are handled in the order of their offsets:
+//
+//	recall      an earlier message of the key was returned, and was not Stale; this one must follow it again
+//	early ack   an ack while an earlier message of the key is not acked
+//	release     the earlier messages of the key have been acked
+//	finish      an ack names the delivery of a Stale lease
+//
+// The diagram shows the main paths, and transition has all of them. In particular, a late ack of a Free message counts.
 //
 // # Policies
 //
-// The effect of a recall or an early ack depends on the Policy of the later message's own lease, whoever holds
-// the earlier one:
+// A recall and an early ack follow the Policy of the later message's own lease, whoever holds the earlier one:
 //
-//	Policy of the later lease           A recall makes it                          An early ack makes it
-//	none (Tapedeck's own clients)       Free: the client drops the message         Acked
-//	OutlivesSession (push)              Void: the lease ends                       Held
-//	and SurvivesRecall (Pub/Sub)        Stale: the lease lasts, if it is Leased    Held
-//	and OnePerKey (share consumers)     as above, but the key has no later lease
+//	Policy                            Consumers              Recall of Leased   Early ack   Recall of Held
+//	none                              Tapedeck's clients     Free               Acked       (never Held)
+//	OutlivesSession                   push                   Void               Held        Void
+//	OutlivesSession, SurvivesRecall   Pub/Sub, share groups  Stale              Held        Void
 //
-// A recall uses no delivery attempt, and neither does the end of a Stale lease. A recall discards a Held ack. Messages
-// without a key are never recalled, and neither is any message without key order.
+// Share consumers also have OnePerKey. While such a lease lasts, no session can take a later message of its key, so
+// their nacks find no lease to recall. Messages without a key are never recalled, nor are any without key order.
 //
-// For example, a Pub/Sub client with session 7 has the messages 1, 2 and 3 of one key:
+// Each message that is returned can use a delivery attempt, unless it was Stale. A recall uses none. While a key has
+// a Stale lease, only that lease's session can take the key's earlier messages. With HeldByPull that session makes no
+// other pull, so the key waits until its Stale leases have ended.
+//
+// For example, a Pub/Sub stream with session 7 has the messages 1, 2 and 3 of one key. Its acks name their deliveries.
 //
 //	                   1        2        3
 //	take 1, 2, 3       Leased   Leased   Leased

@@ -42,11 +42,11 @@ func (h keyHolders) set(key Key, session uint64) {
 }
 
 func (h keyHolders) allows(key Key, session uint64) bool {
-	holder, isHeld := h[key]
-	return !isHeld || holder == session
+	holder, hasHolder := h[key]
+	return !hasHolder || holder == session
 }
 
-// pass goes by a message. If it has no lease, no later message of its key may overtake it.
+// pass goes by a message. It blocks the later ones of its key if it is Free, Void or Stale, or has OnePerKey.
 func (h keyHolders) pass(s *slot) {
 	if (s.state == Leased || s.state == Held) && !s.policy.OnePerKey {
 		h.set(s.key, s.session)

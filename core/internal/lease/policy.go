@@ -3,15 +3,16 @@ package lease
 import "github.com/tapedeck/tapedeck/core/call"
 
 // Policy is what differs between the leases of different consumers. The zero value is for Tapedeck's own clients:
-// they have a session, and drop a key's later messages after a nack.
+// they send heartbeats, and drop a key's later messages after a nack.
 type Policy struct {
-	// OutlivesSession is for a consumer without heartbeats: only an ack, a nack, a seek or the deadline ends the lease.
+	// OutlivesSession makes a lease detached, for a consumer without heartbeats: it does not end with its session.
 	// Such a consumer is not trusted to ack a key's messages in order.
 	OutlivesSession bool
-	// SurvivesRecall is for a consumer that handles every message it has received. A recall leaves it the lease, so
-	// that no other consumer runs the key at the same time. It needs OutlivesSession.
+	// SurvivesRecall is for a consumer that handles every message it has received. A recall leaves it a lease that
+	// is not Held, so that no other consumer runs the key at the same time. It needs OutlivesSession.
 	SurvivesRecall bool
 	// OnePerKey keeps the key's next message from every session, the holder's included, until this lease has ended.
+	// It needs SurvivesRecall.
 	OnePerKey bool
 
 	// The other fields concern the pull, so a Table does not store them.
@@ -36,7 +37,7 @@ func PolicyOf(consumer call.Consumer, onePerKey bool) Policy {
 var policies = [...]Policy{
 	call.ConsumerNative:       {},
 	call.ConsumerPush:         {OutlivesSession: true, HeldByPull: true},
-	call.ConsumerDetached:     {OutlivesSession: true},
+	call.ConsumerDetached:     {OutlivesSession: true}, // like push, but its member holds the leases
 	call.ConsumerPubSubPull:   {OutlivesSession: true, SurvivesRecall: true, HeldByPull: true},
 	call.ConsumerPubSubStream: {OutlivesSession: true, SurvivesRecall: true},
 	call.ConsumerShare:        {OutlivesSession: true, SurvivesRecall: true, Confirmed: true, ParallelPulls: true},

@@ -54,7 +54,7 @@ func transition(s State, e event, p Policy) State {
 			return Acked
 		}
 	case eventEarlyAck:
-		// A consumer with a session drops a key's later messages itself, so its acks need no check.
+		// Tapedeck's own clients drop a key's later messages themselves, so their acks need no check.
 		if (s == Free || s == Leased) && !p.OutlivesSession {
 			return Acked
 		}

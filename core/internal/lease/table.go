@@ -143,7 +143,7 @@ func (t *Table) recall(firstOfKey map[Key]model.Offset, ended []Ended) []Ended {
 	return ended
 }
 
-// EndSession returns the leases that depend on a session.
+// EndSession calls Return for the leases that depend on a session.
 func (t *Table) EndSession(session uint64) []Ended {
 	var messages Ranges
 	for i := range t.slots.items {
@@ -154,7 +154,7 @@ func (t *Table) EndSession(session uint64) []Ended {
 	return t.Return(messages, false)
 }
 
-// Revoke returns the lease of a message whose handler may hang. It also returns the key's later leases that would
+// Revoke calls Return for a message whose handler may hang. That includes the key's later leases that would
 // survive the recall, because they wait behind that handler and would block the key.
 func (t *Table) Revoke(o model.Offset) []Ended {
 	first, found := t.slots.find(o)

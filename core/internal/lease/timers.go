@@ -174,7 +174,7 @@ func (ts *Timers) ExtendUnread(t *Table, deliveries, extended map[uint64]bool, n
 	ts.update(unread, func(n *note) { n.deadline = max(n.deadline, deadline) })
 }
 
-// Expire returns the leases that are due and have the given Policy.OutlivesSession. They are expiring from then on.
+// Expire lists the leases that are due and have the given Policy.OutlivesSession. They are expiring from then on.
 func (ts *Timers) Expire(t *Table, now model.Mono, outlivesSession bool) (due []Lease) {
 	ts.prune(t)
 	var messages Ranges

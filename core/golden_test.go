@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -15,6 +16,7 @@ import (
 func TestReleasedFormats(t *testing.T) {
 	fixtures.CheckFormats(t, "core", map[string]fixtures.Codec{
 		"checkpoint":   fixtures.Wire[checkpointState],
+		"damage":       fixtures.Wire[damagePlaces],
 		"definition":   fixtures.Wire[definition],
 		"lives":        fixtures.Wire[boots.Lives],
 		"packet":       recodePacket,
@@ -70,6 +72,8 @@ type goldenPacket struct {
 	version uint64
 	piece   pieces.Piece
 	ack     pieces.Ack
+	beat    liveness.Heartbeat
+	claims  []liveness.Claim
 }
 
 // Code spells out the released layout of each item.
@@ -100,6 +104,10 @@ func (p *goldenPacket) Code(c *wire.Codec) {
 		p.piece.Code(c)
 	case itemPieceAck:
 		p.ack.Code(c)
+	case itemHeartbeat:
+		p.beat.Code(c)
+	case itemFollowed, itemReleased:
+		liveness.CodeClaims(c, &p.claims)
 	}
 }
 

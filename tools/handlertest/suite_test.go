@@ -18,6 +18,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
 var (
@@ -206,19 +207,23 @@ func TestIntegrationHandlers(t *testing.T) {
 	})
 }
 
-// TestIntegrationReleases runs the clients of release 0.5.0 with the current nodes, and the reverse. With
-// TAPEDECK_ALL_RELEASES it also runs earlier releases. With those, nothing may be lost or stuck, but the handlers can
-// overlap.
+// TestIntegrationReleases runs the clients of the last release with the current nodes, and the reverse. With
+// TAPEDECK_ALL_RELEASES it also runs earlier releases. With those before 0.5.0, nothing may be lost or stuck, but the
+// handlers can overlap.
 func TestIntegrationReleases(t *testing.T) {
-	pairs := []versions{{clients: 5}, {nodes: 5}}
+	const oldestNodes, firstWithOrder = 4, 5
+	last := len(released.All())
+	pairs := []versions{{clients: last}, {nodes: last}}
 	if os.Getenv("TAPEDECK_ALL_RELEASES") != "" {
-		pairs = append(pairs, versions{nodes: 4})
-		for release := 1; release < 5; release++ {
+		for release := oldestNodes; release < last; release++ {
+			pairs = append(pairs, versions{nodes: release})
+		}
+		for release := 1; release < last; release++ {
 			pairs = append(pairs, versions{clients: release})
 		}
 	}
 	for _, v := range pairs {
-		v.isLenient = max(v.clients, v.nodes) < 5
+		v.isLenient = max(v.clients, v.nodes) < firstWithOrder
 		buildWorkers(t, v.clients)
 		t.Run(fmt.Sprintf("clients-%d-nodes-%d", v.clients, v.nodes), func(t *testing.T) {
 			t.Parallel()

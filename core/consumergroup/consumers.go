@@ -259,6 +259,17 @@ func (g *consumerGroup) updateState() {
 	}
 }
 
+// summary returns the group as clients see it. After a conversion, the members' targets are only what they held, which
+// may not be all partitions. The stored state then cannot be Assigning, because a released entry does the conversion.
+func (g *consumerGroup) summary() call.GroupSummary {
+	summary := g.GroupSummary
+	hasNoPlan := g.Type == call.GroupConsumer && g.fingerprint == 0
+	if hasNoPlan && g.State == call.GroupStable {
+		summary.State = call.GroupAssigning
+	}
+	return summary
+}
+
 func (g *consumerGroup) isReconciling(m *member) bool {
 	return !m.consumer.HasReached(g.assignmentEpoch)
 }

@@ -243,3 +243,32 @@ func TestAGroupWhoseAssignorHasDataDoesNotConvert(t *testing.T) {
 	}
 	r.is("Stable 1 1")
 }
+
+func TestAConvertedGroupIsNotStableBeforeItsFirstAssignment(t *testing.T) {
+	r := newRig(t, Config{})
+	classic := r.client("static", "range").join()
+	r.pass(initialDelay)
+	classic.joined()
+	sync := classic.sync(classic)
+	sync.Assignments[0].Data = encodeAssignment([]call.TopicPartitions{{Name: "t", Partitions: []model.Partition{0}}})
+	r.expect(sync, "")
+
+	// The successor has the same subscription and assignor, so the epoch does not rise. Partition 1 has no owner.
+	successor := r.heartbeater("a", "static")
+	successor.Assignor = "range"
+	join := successor.ConsumerHeartbeat
+	join.Revision = noRevision
+	resp, err := r.Do(&join)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.is("Assigning 1 1")
+	if listed := r.m.List()[0].State; listed != call.GroupAssigning {
+		t.Errorf("the group is listed as %v", listed)
+	}
+
+	r.pass(time.Millisecond)
+	successor.Generation = resp.(*call.ConsumerAssignment).Epoch
+	successor.beat().has("[{1 0} {1 1}]")
+	r.is("Stable 2 1")
+}

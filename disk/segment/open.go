@@ -265,6 +265,9 @@ func (o *opening) look(f *found, name string, stop model.Offset, last bool) erro
 	}
 	r := &reader{file: file, name: name, limit: size, ahead: scanAhead}
 	x, err := o.scanTail(r, known, f.base, stop)
+	if err == nil && last {
+		x, err = o.checkLastPage(r, x, f.base, stop)
+	}
 	if err != nil {
 		return o.keepPartial(f, x, stop, err)
 	}

@@ -287,6 +287,25 @@ func (o *opening) nextBase(after, limit model.Offset) model.Offset {
 	return limit
 }
 
+// checkLastPage returns x unless the batches end in a bad sector, which a scan steps over if the header of its batch
+// is intact. An append would have to write a part of that page, and would fail after every restart. It therefore
+// returns the batches before the page and the damage, so that the part becomes partial and appends get a new file.
+func (o *opening) checkLastPage(r *reader, x extent, base, stop model.Offset) (extent, error) {
+	if x.bytes == 0 {
+		return x, nil
+	}
+	_, readErr := r.file.ReadAt(make([]byte, 1), x.bytes-1)
+	if !errors.Is(readErr, disk.ErrUnreadable) {
+		return x, nil
+	}
+	page := (x.bytes - 1) / disk.PageSize * disk.PageSize
+	x, err := scan(&reader{file: r.file, name: r.name, limit: page, ahead: scanAhead}, base, stop, o.spacing)
+	if damage, ok := errors.AsType[*Damaged](err); ok {
+		damage.Cause = readErr.Error()
+	}
+	return x, err
+}
+
 // keepPartial keeps the batches x of a damaged file, which has to hold more of the offsets below stop.
 // It returns any other failure, and all of them if the store must be whole.
 func (o *opening) keepPartial(f *found, x extent, stop model.Offset, failure error) error {

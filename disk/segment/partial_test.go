@@ -174,3 +174,22 @@ func TestAFileThatIsPutBackFillsAllItsGaps(t *testing.T) {
 		t.Fatalf("%d batches, %v, %v; gaps %v", n, found, err, s.Gaps())
 	}
 }
+
+func TestAppendsGoOnAfterABadSectorInTheLastPage(t *testing.T) {
+	d, _ := indexedFile(t, 0, false)
+	file := d.Files()[0]
+	must(t, d.MakeUnreadable(file.Name, file.Size-1))
+
+	s, err := Recover(d.FS(), dir, 0, indexedBatches, nil, nil)
+	must(t, err)
+	must(t, s.Append(indexedBatch(indexedBatches)))
+	if gaps := s.Gaps(); len(gaps) != 1 || gaps[0].Offset != indexedBatches-1 {
+		t.Errorf("the gaps are %v, want one for the last batch before the append", gaps)
+	}
+	must(t, s.Repair(indexedBatch(indexedBatches-1)))
+	for o := range model.Offset(indexedBatches + 1) {
+		if run, err := s.Read(o, 1); err != nil || !bytes.Equal(run, indexedBatch(o)) {
+			t.Errorf("offset %d has %d bytes: %v", o, len(run), err)
+		}
+	}
+}

@@ -87,7 +87,7 @@ func lostQuorum(c *cluster) {
 func (d *disaster) build() {
 	d.options.Nodes = random.Pick(d.rand, 3, 3, 5)
 	// A cluster without a quorum cannot finalize an upgrade.
-	d.options.Operator.Upgrade.From = random.Pick(d.rand, compat.V5, compat.Latest(), compat.Latest())
+	d.options.Operator.Upgrade.From = random.Pick(d.rand, compat.V5, compat.V6, compat.Latest(), compat.Latest())
 	d.options.Operator.Placement.RepairAfter = time.Hour
 	d.options.Objects.Latency = random.Pick(d.rand, 0, 10*time.Millisecond)
 	d.options.Limits.SegmentBytes = random.Pick[int64](d.rand, 0, 200, 200)

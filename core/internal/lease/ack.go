@@ -71,11 +71,12 @@ func (t *Table) PlanAck(messages Set, end model.Offset) (plan AckPlan, isNeeded 
 		if hasUnacked[s.key] {
 			e = eventEarlyAck
 		}
-		next := transition(s.state, e, s.policy)
-		if next == Acked {
+		switch transition(s.state, e, s.policy) {
+		case Acked:
 			plan.Acked.push(r.Range)
-		} else if next == Held {
+		case Held:
 			plan.Early.push(r.Range)
+		default: // the early ack of a Free message has no effect
 		}
 	}
 	return plan, true

@@ -49,7 +49,7 @@ type GroupBacklog struct {
 	// Start is set with OldestTime if there is no committed offset. It is the first message that the group is expected
 	// to commit.
 	Start model.Offset
-	// Published counts the messages that were appended during CommitProgress.Window.
+	// Published is the number of messages per CommitProgress.Window, over the PublishWindow before the last commit.
 	Published      uint64
 	PublishedKnown bool
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -45,11 +46,13 @@ func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription
 			return
 		}
 		end := g.Health.Now - model.Wall(p.Progress.UnchangedFor)
+		window := call.PublishWindow(p.Progress.Window, time.Duration(end-p.Backlog.OldestTime))
 		var from *call.Located
-		windows.add(p, atTime(end-model.Wall(p.Progress.Window)), func(l *call.Located) { from = l })
+		windows.add(p, atTime(end-model.Wall(window)), func(l *call.Located) { from = l })
 		windows.add(p, atTime(end), func(to *call.Located) {
 			if from != nil {
-				p.Backlog.Published = p.Gaps.Count(from.Offset, to.Offset)
+				count := float64(p.Gaps.Count(from.Offset, to.Offset))
+				p.Backlog.Published = uint64(math.Round(count * p.Progress.Window.Seconds() / window.Seconds()))
 				p.Backlog.PublishedKnown = true
 			}
 		})

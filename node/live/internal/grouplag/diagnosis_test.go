@@ -302,3 +302,18 @@ func TestRebalanceThatDoesNotEndNamesItsMember(t *testing.T) {
 		}
 	})
 }
+
+func TestOverloadInBatchesStaysAnAlarm(t *testing.T) {
+	inVirtualTime(t, func(r *rig) {
+		r.join()
+		for batch := range 6 {
+			r.publish(500)
+			for range 4 {
+				r.run(50*time.Second, 0, 5)
+				if batch >= 4 {
+					r.expect(tooSlow, true, "does not catch up")
+				}
+			}
+		}
+	})
+}

@@ -12,7 +12,9 @@ import (
 // It shares no memory with the shard.
 type Health struct {
 	MetadataLeader model.NodeID // empty if unknown
-	Peers          []PeerHealth
+	// CaughtUp is Shard.CaughtUp.
+	CaughtUp bool
+	Peers    []PeerHealth
 	// Groups are those that are placed on this node or that it reports.
 	Groups []GroupHealth
 }
@@ -23,15 +25,19 @@ type PeerHealth struct {
 	Up bool
 	// Lag is the number of committed entries that the peer lacks in the groups led by this node.
 	Lag uint64
-	// State is unknown, live, one_way, silent or closed. Failures counts how often it has ceased to be live.
+	// State is unknown, live, one_way, silent, closed or stalled. Failures counts how often it has ceased to be live.
 	State    string
 	Failures uint64
+	// LinkCut means that the peer is not Up for this node, although other nodes reach it.
+	LinkCut bool
 }
 
 func (p *peer) describeLiveness(h PeerHealth) PeerHealth {
 	var state liveness.Peer
 	if p != nil {
 		state = p.liveness
+		h.LinkCut = p.cut.IsCut()
+		h.Up = h.Up && !h.LinkCut
 	}
 	h.State, h.Failures = state.State().String(), state.Failures()
 	return h
@@ -74,12 +80,15 @@ func (s *Shard) Health() (h Health) {
 		}
 		return h
 	}
+	h.CaughtUp = s.CaughtUp()
 	h.MetadataLeader, _ = gateHost{s}.Leader(model.MetaGroup)
 	scan := healthScan{s: s, firstUp: s.cfg.Self, lag: map[model.NodeID]uint64{},
 		disks: map[model.NodeID]model.DiskID{s.cfg.Self: s.self.Disk}}
 	for _, n := range catalog.Nodes() {
 		if p := s.peers.get(n.ID); s.peers.isUp(p) {
 			scan.disks[n.ID], scan.firstUp = p.inc.Disk, min(scan.firstUp, n.ID)
+		} else if p != nil && p.cut.IsCut() { // it runs, and reports its own groups
+			scan.disks[n.ID], scan.firstUp = n.Disk, min(scan.firstUp, n.ID)
 		}
 	}
 	h.Groups = make([]GroupHealth, 0, len(s.members))
@@ -153,7 +162,7 @@ func (c *healthScan) currentVoters(leader *member) int {
 	count := 1
 	leader.r.Followers(func(r model.Replica, lag uint64, currentVoter bool) {
 		c.lag[r.Node] += lag
-		if currentVoter && c.available(r) {
+		if currentVoter && c.s.peers.replicaIsUp(r) {
 			count++
 		}
 	})

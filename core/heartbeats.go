@@ -32,6 +32,7 @@ type heartbeats struct {
 	checkedAt model.Mono
 	sentAt    model.Mono // 0: never
 	stalls    liveness.Stalls
+	reporter  liveness.Reporter
 }
 
 var _ liveness.View = (*heartbeats)(nil)
@@ -52,6 +53,7 @@ func (h *heartbeats) Handled(n model.NodeID) model.Mono {
 
 func (h *heartbeats) timing() liveness.Timing {
 	t := liveness.Timing{Interval: h.cfg.Timing.Heartbeat, Timeout: h.cfg.Timing.Election}
+	t.Probes = h.checksLinks()
 	t.ConfirmTimeout = 2 * t.Timeout
 	if !h.ComparesClaims() {
 		t.ConfirmTimeout = 10 * t.Timeout // the response to a hello waits for the peer's event loop
@@ -62,7 +64,11 @@ func (h *heartbeats) timing() liveness.Timing {
 // update changes a peer's state, and has the replicas act on the result.
 func (h *heartbeats) update(p *peer, change func(*liveness.Peer)) {
 	wasLive := p.isLive()
+	wasStalled := p.liveness.IsStalled()
 	change(&p.liveness)
+	if p.liveness.IsStalled() != wasStalled {
+		h.stallChanged(p)
+	}
 	if p.isLive() == wasLive {
 		return
 	}
@@ -144,7 +150,11 @@ func (h *heartbeats) packet(p *peer, beat liveness.Heartbeat) heartbeatPacket {
 		return heartbeatPacket{p.node.ID, h.s.helloHeader(), items.Buf}
 	}
 	beat.Claims = h.claims.Digest(liveness.Side{Peer: p.node.ID, Led: true})
-	item(&items, itemHeartbeat)
+	if beat.Stalled {
+		item(&items, itemStalledHeartbeat)
+	} else {
+		item(&items, itemHeartbeat)
+	}
 	beat.Code(&items)
 	return heartbeatPacket{p.node.ID, h.s.header(p.inc), items.Buf}
 }

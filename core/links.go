@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
+	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -16,12 +17,12 @@ import (
 // Timeouts that cover a transfer of data are extended for as long as the link is only slow.
 
 // lane selects one of the two streams.
-type lane int
+type lane = liveness.Lane
 
 const (
-	dataLane lane = iota
-	controlLane
-	lanes
+	dataLane    = liveness.DataLane
+	controlLane = liveness.ControlLane
+	lanes       = liveness.Lanes
 )
 
 const (

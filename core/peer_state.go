@@ -40,8 +40,10 @@ func (ps *peerSet) isLate(n model.NodeID) bool {
 	return p != nil && p.liveness.Late(ps.now.Mono, ps.heartbeats.timing())
 }
 
-// reachable reports whether a peer was heard recently, even if its connection has broken since.
-func (ps *peerSet) reachable(p *peer) bool { return p.liveness.HeardWithin(ps.now.Mono, reachableFor) }
+// reachable reports whether a peer was heard recently, even if its connection has broken since, and is not stalled.
+func (ps *peerSet) reachable(p *peer) bool {
+	return p.liveness.HeardWithin(ps.now.Mono, reachableFor) && !p.liveness.IsStalled()
+}
 
 // isUp reports whether a peer is reachable and connected. p may be nil.
 func (ps *peerSet) isUp(p *peer) bool { return p != nil && !p.isClosed() && ps.reachable(p) }
@@ -71,7 +73,7 @@ func (ps *peerSet) isStopping(n model.NodeID) bool {
 // acceptsCalls reports whether requests may go to a peer. Silence does not count, because requests have timeouts.
 // p may be nil.
 func (p *peer) acceptsCalls() bool {
-	return p != nil && p.inc.Boot != 0 && !p.isClosed() && !p.stopping
+	return p != nil && p.inc.Boot != 0 && !p.isClosed() && !p.liveness.IsStalled() && !p.stopping
 }
 
 // there says of replicas whether their nodes were heard since a moment, with their folders.
@@ -105,7 +107,8 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	} else if heard == 0 {
 		return false, false
 	}
-	return !peer.isClosed() && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
+	isConnected := !peer.isClosed() && !peer.liveness.IsStalled()
+	return isConnected && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
 }
 
 // lowDisk says that a node's disk is nearly full, as far as is known here.

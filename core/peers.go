@@ -53,6 +53,7 @@ type peer struct {
 	tells      [lanes]link.Notices
 
 	liveness liveness.Peer
+	cut      liveness.Link
 	link     peerLink
 	reads    readWindow
 
@@ -111,6 +112,11 @@ const (
 	itemHeartbeat uint8 = 12 // from cluster version 6, like the later ones
 	itemFollowed  uint8 = 13 // the receiver's claims that the sender follows
 	itemReleased  uint8 = 14 // those of them that have ended
+
+	itemStalledHeartbeat uint8 = 15 // from cluster version 7, like the later ones
+	itemProbe            uint8 = 16
+	itemProbeAck         uint8 = 17
+	itemLinks            uint8 = 18
 )
 
 // header precedes a packet's items; a checksum follows them.
@@ -550,8 +556,23 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		if wire.Uint(c, &version); c.Err == nil {
 			s.toldRemoved(p, version)
 		}
-	case itemHeartbeat:
-		var beat liveness.Heartbeat
+	case itemProbe:
+		var on lane
+		if codeProbe(c, &on, new([]byte)); c.Err == nil {
+			s.heartbeats.acknowledgeProbe(p, on)
+		}
+	case itemProbeAck:
+		var on lane
+		if codeProbe(c, &on, new([]byte)); c.Err == nil {
+			s.heartbeats.update(p, func(l *liveness.Peer) { l.Prove(s.now.Mono, on) })
+		}
+	case itemLinks:
+		var report liveness.Report
+		if report.Code(c); c.Err == nil {
+			s.heartbeats.receiveReport(p, report)
+		}
+	case itemHeartbeat, itemStalledHeartbeat:
+		beat := liveness.Heartbeat{Stalled: kind == itemStalledHeartbeat}
 		if beat.Code(c); c.Err == nil {
 			s.heartbeats.receive(p, beat)
 		}
@@ -573,7 +594,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 }
 
 func (s *Shard) takeRaft(p *peer, g model.GroupID, m replica.Message) {
-	if _, err := m.ClusterVersion(g); s.peers.rejectNewer(p, err) {
+	if _, err := m.ClusterVersion(g); s.peers.rejectNewer(p, err) || p.liveness.IsStalled() {
 		return
 	}
 	mb := s.byGroup[g]
@@ -589,6 +610,11 @@ func (s *Shard) peerDown(n model.NodeID) {
 		p.link.Reset()
 		s.helloAt = min(s.helloAt, s.now.Mono.Add(helloInterval))
 	}
+	s.abandonTraffic(n)
+}
+
+// abandonTraffic treats all that was sent to a node as lost.
+func (s *Shard) abandonTraffic(n model.NodeID) {
 	for _, m := range s.members {
 		m.r.PeerDown(n)
 		if m.copying != nil && m.copying.from == n {

@@ -139,6 +139,10 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 	if g == model.MetaGroup && ct.s.placement.intercept(o, m, req) {
 		return
 	}
+	if _, ok := req.(*call.Locate); ok && m.g.group.Kind == model.GroupCoordinator && m.r.Leading() {
+		ct.replyOrigin(o, &call.Located{Missing: ct.s.peers.missing(m)}, nil) // it has replicas, although no offsets
+		return
+	}
 	if a, ok := req.(*call.Append); ok && m.r.Leading() && !m.isRetry(a) { // else another may have room
 		if err := cmp.Or(ct.s.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
 			ct.replyOrigin(o, nil, err)

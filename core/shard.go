@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/catchup"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
@@ -86,6 +87,7 @@ type Shard struct {
 	calls   callTable
 
 	placement placement
+	catchUp   *catchup.Tracker
 	clock     wallClock
 
 	lives   boots.Lives
@@ -163,6 +165,7 @@ func New(cfg Config) *Shard {
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
+	s.catchUp = catchup.New(catchUpHost{kafkaLeaderHost{gateHost{s}}})
 	s.recovery = recovery.New(recoveryHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	s.work.TakeTurn = cfg.TakeTurn
@@ -401,6 +404,7 @@ func (s *Shard) beat() {
 	intervals := 1 + int(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
 	s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
 	s.handOvers = 0
+	s.heartbeats.checkLinks()
 	s.heartbeats.send()
 	s.clock.compare()
 	s.leaders.beat(intervals)

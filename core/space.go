@@ -163,26 +163,6 @@ func (s *Shard) snapshotLowFollowers(m *member) {
 	})
 }
 
-// blockedAfter is how long a leader waits for followers on low disks to store its entries.
-const blockedAfter = 3 * time.Second
-
-// stepDownIfBlocked gets a partition past uncommitted batches for which no quorum has space, because
-// it was lost after they were accepted, or the cluster's version has no reports of room. They block
-// the entries that would delete messages, and after an election also reads. A replica with a shorter
-// log wins the next election and discards them; they were never acknowledged.
-func (s *Shard) stepDownIfBlocked(m *member) {
-	if m.g.group.Kind != model.GroupPartition || m.r.CommitStalledFor() < blockedAfter {
-		return
-	}
-	g := m.r.Group()
-	electsOther := g.GoesOnWithout(0, s.peers.supports)
-	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
-	if electsOther && slices.ContainsFunc(g.Replicas, lowFollower) {
-		// With five replicas, the successor can be blocked too, and must not hand the group back.
-		m.r.StepDown(3 * blockedAfter)
-	}
-}
-
 // A node that is behind with writing its segments takes no more until it has
 // caught up: its leaders refuse messages with THROTTLED, and it lets go of what
 // other leaders send, who send it again. So a slow disk fills no memory, and a

@@ -18,6 +18,7 @@ const (
 	wrongClock handicaps = 1 << iota // deletion by age would pause
 	lacksStore                       // backups and reads of evicted messages would stop
 	lowOnSpace                       // publishes would fail
+	hasCutLink                       // the clients of another node would get nothing
 )
 
 // candidate is what a leader knows of another replica.
@@ -52,6 +53,9 @@ func (s *Shard) handicapsOf(n model.NodeID) (found handicaps) {
 	}
 	if s.lowDisk(n) {
 		found |= lowOnSpace
+	}
+	if len(s.heartbeats.cutFrom(n)) > 0 {
+		found |= hasCutLink
 	}
 	return found
 }
@@ -129,7 +133,7 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 // tolerated returns how long a node with these handicaps leads before a better one takes over.
 func (h handicaps) tolerated() time.Duration {
 	switch {
-	case h&lacksStore != 0:
+	case h&(lacksStore|hasCutLink) != 0:
 		return 0
 	case h&lowOnSpace != 0:
 		return roomAfter

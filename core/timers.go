@@ -24,6 +24,7 @@ func (s *Shard) visitTimers(v *timerVisitor) {
 	v.withoutWakeUp(func() { s.fitness.tick(s) })
 	v.part(func() model.Mono { return s.placement.tickAt }, func() { s.placement.tick() })
 	v.part(func() model.Mono { return s.kafkaLeaders.Next() }, func() { s.kafkaLeaders.Tick() })
+	v.part(func() model.Mono { return s.catchUp.Next() }, func() { s.catchUp.Tick() })
 	v.part(func() model.Mono { return s.recovery.Next() }, func() { s.recovery.Tick() })
 	v.part(func() model.Mono { return s.watchServer.Next() }, func() { s.watchServer.Tick() })
 	v.part(func() model.Mono { return s.gate.Next() }, func() { s.gate.Tick() })

@@ -279,6 +279,15 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 		case itemFollowed, itemReleased:
 			liveness.CodeClaims(c, new([]liveness.Claim))
 			v.CallVersion = max(v.CallVersion, compat.V6)
+		case itemStalledHeartbeat:
+			(&liveness.Heartbeat{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V7)
+		case itemProbe, itemProbeAck:
+			codeProbe(c, new(lane), new([]byte))
+			v.CallVersion = max(v.CallVersion, compat.V7)
+		case itemLinks:
+			(&liveness.Report{}).Code(c)
+			v.CallVersion = max(v.CallVersion, compat.V7)
 		case itemSetBack:
 			(&boots.Life{}).Code(c)
 		default:

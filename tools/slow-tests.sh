@@ -39,6 +39,6 @@ outside_sample="^TestIntegration($(alternatives \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayBroker ReplayKafkaClients ReplayKafkaServiceBugs ExampleModule FiveNodes \
 	Progress PubsubHandlers PubsubUnreadMessages StoppingSubscribers \
-	Loss Outcomes CutLink ManySubscriptionsScrape \
+	Loss Outcomes CutLink ReadyMeansCaughtUp ManySubscriptionsScrape \
 	Install MacOS Prometheus))\$|$(alternatives \
 	'^TestIntegrationRollingUpgrade$/^v1$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

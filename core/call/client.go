@@ -354,7 +354,11 @@ type (
 		Groups     []GroupStatus
 
 		ClusterVersion compat.Version // 0: the node has not joined a cluster
+
+		CutLinks []Link // sorted
 	}
+	// Link is a pair of nodes, of which A has the lower name.
+	Link struct{ A, B model.NodeID }
 	// NodeStatus is one node's.
 	NodeStatus struct {
 		model.Node

@@ -293,6 +293,7 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 		return
 	}
 	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
+	out.CutLinks = g.node.CutLinks()
 	for _, n := range cat.Nodes() {
 		supported, prepared := g.node.Versions(n)
 		contact := g.node.Contact(n.ID)

@@ -29,6 +29,8 @@ const (
 	VoteWaits              Point = "vote request waits for the disk"
 	LeaderForgotten        Point = "silent leader forgotten"
 	ClaimReleased          Point = "follower released from a claim that had ended"
+	LinkCut                Point = "link found cut"
+	LinkStalled            Point = "link found stalled"
 	FollowerReminded       Point = "follower reminded of its leader"
 	TailReplaced           Point = "durable tail of a log replaced"
 	SnapshotSent           Point = "snapshot made for a replica that is behind"
@@ -166,7 +168,7 @@ func Points() []Point {
 		LeaderLostUncommitted, LeaderLostReads, ReadsWithoutQuorum, ReadAheadOfApply,
 		TooMuchUncommitted, VoteWaits, LeaderForgotten, TailReplaced, SnapshotSent, SnapshotInstalled,
 		SnapshotLost, CheckpointDuringWrites, MembersChanged, ReplicaNeeded, ReplicaOut, JointLeftLate, LeadershipHandedOver,
-		ClaimReleased, FollowerReminded, PiecesJoined, PieceRepeated, OpenSegmentSkipped,
+		ClaimReleased, FollowerReminded, LinkCut, LinkStalled, PiecesJoined, PieceRepeated, OpenSegmentSkipped,
 		RecentForgotten, UpgradePreparing, UpgradeFinalizing, OlderNodeRejected,
 		CopyBegun, CopyRedirected, CopyTriedAgain, StoreEmptied, StoreCaughtUp, CheckpointWaits, DamageFound, DamageRepaired,
 		DamageNotRepaired, ScrubPassed, AppendsHeldBack,

@@ -54,6 +54,7 @@ type link struct {
 	held    []flight
 	data    connection
 	control connection
+	hole    blackhole
 	rate    int    // bytes per second; 0: Options.Bandwidth
 	epoch   uint64 // raised by a cut or a reset: what is in flight is lost
 }
@@ -117,21 +118,28 @@ func (n *Net) delay() time.Duration {
 // Send delivers the packet later, or never. The bytes are the network's from now on.
 func (n *Net) Send(from, to model.NodeID, data []byte) {
 	l := n.link(from, to)
-	n.send(l, &l.data, data)
+	n.send(l, Data, &l.data, data)
 }
 
 // SendControl is Send on the link's second connection, which does not wait for the first.
 func (n *Net) SendControl(from, to model.NodeID, data []byte) {
 	l := n.link(from, to)
-	n.send(l, &l.control, data)
+	n.send(l, Control, &l.control, data)
 }
 
-func (n *Net) send(l *link, conn *connection, data []byte) {
+// SendHeartbeat is SendControl on the third connection. Control packets take no time, so only a Blackhole tells the two
+// apart.
+func (n *Net) SendHeartbeat(from, to model.NodeID, data []byte) {
+	l := n.link(from, to)
+	n.send(l, Heartbeats, &l.control, data)
+}
+
+func (n *Net) send(l *link, on Connection, conn *connection, data []byte) {
 	n.Stats.Sent++
 	// Every packet draws the same number of times, whatever becomes of it.
 	delay, lost, twice := n.delay(), n.hit(n.Loss), n.hit(n.Duplicate)
 	loose, burst, again := n.hit(n.Reorder), n.hit(n.Burst), n.delay()
-	if l.cut || lost || !n.admit(l, conn, len(data)) {
+	if l.cut || lost || n.swallows(l, on, len(data)) || !n.admit(l, conn, len(data)) {
 		n.lost(l, flight{data, n.out.Now(), conn})
 		return
 	}
@@ -262,10 +270,11 @@ func (n *Net) CutBoth(a, b model.NodeID) {
 // Slow makes one direction slow.
 func (n *Net) Slow(from, to model.NodeID) { n.link(from, to).slow = true }
 
-// Heal mends one direction: it is neither cut nor slow.
+// Heal mends one direction: it is neither cut nor slow, and has no blackhole.
 func (n *Net) Heal(from, to model.NodeID) {
 	l := n.link(from, to)
 	l.cut, l.slow = false, false
+	l.hole.heal()
 }
 
 // HealAll mends every link and releases what is held.

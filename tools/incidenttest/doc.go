@@ -7,5 +7,5 @@
 // TestIntegrationIncidents checks the diagnoses, and has promtool evaluate the alert rules on the metrics that it has
 // scraped. With SCREENSHOTS=DIR it saves the console's pages for Go and push. TestIntegrationOutage checks the
 // circuit breaker through an outage of 30 seconds, or of the duration in TAPEDECK_OUTAGE. TestIntegrationOutcomes has
-// the incidents that take longer, and TestIntegrationCutLink one in which the consumers are not at fault.
+// the incidents that take longer, and link_test.go those of the network, in which the consumers must go on.
 package incidenttest

@@ -52,24 +52,26 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// site is a cluster of three nodes.
+// site is a running cluster.
 type site struct {
 	cluster *harness.Cluster
 	admin   *client.Client
 }
 
-func startSite(t *testing.T) *site { return startSiteWith(t, func(*harness.Cluster) {}) }
+func startSite(t *testing.T) *site {
+	return startSiteWith(t, 3, func(*harness.Stage, *harness.Cluster) {})
+}
 
-func startSiteWith(t *testing.T, configure func(*harness.Cluster)) *site {
+func startSiteWith(t *testing.T, nodes int, configure func(*harness.Stage, *harness.Cluster)) *site {
 	stage := harness.New(filepath.Join(root, "bin/tapedeck"), t.TempDir(), 1)
 	t.Cleanup(stage.Close)
-	s := &site{cluster: must(stage.NewCluster(3, "--pubsub", "--push-allow=loopback"))(t)}
+	s := &site{cluster: must(stage.NewCluster(nodes, "--pubsub", "--push-allow=loopback"))(t)}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the nodes' logs are in %s", must(stage.KeepLogs("incidenttest-"))(t))
 		}
 	})
-	configure(s.cluster)
+	configure(stage, s.cluster)
 	check(t, s.cluster.Start(t.Context()))
 	s.admin = s.newClient(t)
 	return s

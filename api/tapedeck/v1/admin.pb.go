@@ -4305,7 +4305,9 @@ type GetClusterResponse struct {
 	// until ClearLosses.
 	AccessCurrentTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=access_current_time,json=accessCurrentTime,proto3" json:"access_current_time,omitempty"`
 	// The consumers that the responding node has refused. Set only on request.
-	Refusals      []*ConsumerRefusal `protobuf:"bytes,13,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	Refusals []*ConsumerRefusal `protobuf:"bytes,13,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	// The pairs of running nodes that cannot reach each other, while another node reaches both.
+	CutLinks      []*CutLink `protobuf:"bytes,14,rep,name=cut_links,json=cutLinks,proto3" json:"cut_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4431,6 +4433,67 @@ func (x *GetClusterResponse) GetRefusals() []*ConsumerRefusal {
 	return nil
 }
 
+func (x *GetClusterResponse) GetCutLinks() []*CutLink {
+	if x != nil {
+		return x.CutLinks
+	}
+	return nil
+}
+
+// CutLink names two nodes between which packets do not pass, in one direction or in both.
+type CutLink struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lower name.
+	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	OtherNode     string `protobuf:"bytes,2,opt,name=other_node,json=otherNode,proto3" json:"other_node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CutLink) Reset() {
+	*x = CutLink{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CutLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CutLink) ProtoMessage() {}
+
+func (x *CutLink) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CutLink.ProtoReflect.Descriptor instead.
+func (*CutLink) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *CutLink) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *CutLink) GetOtherNode() string {
+	if x != nil {
+		return x.OtherNode
+	}
+	return ""
+}
+
 // DiskUsage describes the file system of a node's data directory.
 type DiskUsage struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4443,7 +4506,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4518,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4531,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiskUsage) GetFreeBytes() uint64 {
@@ -4522,7 +4585,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4597,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4610,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -4680,7 +4743,7 @@ type GroupInfo struct {
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4692,7 +4755,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4705,7 +4768,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -4812,7 +4875,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +4887,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4900,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -4873,7 +4936,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4885,7 +4948,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4898,7 +4961,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -4937,7 +5000,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4949,7 +5012,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5025,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 type TransferLeaderRequest struct {
@@ -4976,7 +5039,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5051,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5064,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -5033,7 +5096,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5045,7 +5108,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5058,7 +5121,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 type DrainNodeRequest struct {
@@ -5072,7 +5135,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5084,7 +5147,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5097,7 +5160,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -5122,7 +5185,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +5197,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5210,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 type RemoveNodeRequest struct {
@@ -5159,7 +5222,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5234,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5247,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -5202,7 +5265,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5277,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5290,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 type RebuildNodeRequest struct {
@@ -5239,7 +5302,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5251,7 +5314,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5264,7 +5327,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -5282,7 +5345,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5294,7 +5357,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5307,7 +5370,7 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
@@ -5756,7 +5819,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
 	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\x12\x1a\n" +
-	"\brefusals\x18\x04 \x01(\bR\brefusals\"\xde\x04\n" +
+	"\brefusals\x18\x04 \x01(\bR\brefusals\"\x91\x05\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -5774,7 +5837,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	" \x01(\rR\x0erecoveryLosses\x12)\n" +
 	"\x10access_suspended\x18\v \x01(\bR\x0faccessSuspended\x12J\n" +
 	"\x13access_current_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\x128\n" +
-	"\brefusals\x18\r \x03(\v2\x1c.tapedeck.v1.ConsumerRefusalR\brefusals\"I\n" +
+	"\brefusals\x18\r \x03(\v2\x1c.tapedeck.v1.ConsumerRefusalR\brefusals\x121\n" +
+	"\tcut_links\x18\x0e \x03(\v2\x14.tapedeck.v1.CutLinkR\bcutLinks\"<\n" +
+	"\aCutLink\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
+	"\n" +
+	"other_node\x18\x02 \x01(\tR\totherNode\"I\n" +
 	"\tDiskUsage\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
@@ -5892,7 +5960,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(CleanupPolicy)(0),                 // 0: tapedeck.v1.CleanupPolicy
 	(Mode)(0),                          // 1: tapedeck.v1.Mode
@@ -5938,207 +6006,209 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*DeleteSnapshotResponse)(nil),     // 41: tapedeck.v1.DeleteSnapshotResponse
 	(*GetClusterRequest)(nil),          // 42: tapedeck.v1.GetClusterRequest
 	(*GetClusterResponse)(nil),         // 43: tapedeck.v1.GetClusterResponse
-	(*DiskUsage)(nil),                  // 44: tapedeck.v1.DiskUsage
-	(*NodeInfo)(nil),                   // 45: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 46: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 47: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 48: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 49: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 50: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 51: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 52: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 53: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 54: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 55: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 56: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 57: tapedeck.v1.RebuildNodeResponse
-	nil,                                // 58: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 59: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	nil,                                // 60: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 61: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 62: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 63: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 64: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 65: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 66: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 67: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 68: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 69: tapedeck.v1.PushStatus
-	(*Diagnosis)(nil),                  // 70: tapedeck.v1.Diagnosis
-	(*Pause)(nil),                      // 71: tapedeck.v1.Pause
-	(*BreakerStatus)(nil),              // 72: tapedeck.v1.BreakerStatus
-	(*ConsumerRefusal)(nil),            // 73: tapedeck.v1.ConsumerRefusal
-	(*DeadLetterBacklog)(nil),          // 74: tapedeck.v1.DeadLetterBacklog
-	(*LostMessages)(nil),               // 75: tapedeck.v1.LostMessages
-	(*SeekCursor)(nil),                 // 76: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 77: tapedeck.v1.NodePush
+	(*CutLink)(nil),                    // 44: tapedeck.v1.CutLink
+	(*DiskUsage)(nil),                  // 45: tapedeck.v1.DiskUsage
+	(*NodeInfo)(nil),                   // 46: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 47: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 48: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 49: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 50: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 51: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 52: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 53: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 54: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 55: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 56: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 57: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 58: tapedeck.v1.RebuildNodeResponse
+	nil,                                // 59: tapedeck.v1.GetTopicResponse.LabelsEntry
+	nil,                                // 60: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	nil,                                // 61: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 62: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	nil,                                // 63: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 64: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 65: google.protobuf.Timestamp
+	(*status.Status)(nil),              // 66: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 67: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 68: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 69: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 70: tapedeck.v1.PushStatus
+	(*Diagnosis)(nil),                  // 71: tapedeck.v1.Diagnosis
+	(*Pause)(nil),                      // 72: tapedeck.v1.Pause
+	(*BreakerStatus)(nil),              // 73: tapedeck.v1.BreakerStatus
+	(*ConsumerRefusal)(nil),            // 74: tapedeck.v1.ConsumerRefusal
+	(*DeadLetterBacklog)(nil),          // 75: tapedeck.v1.DeadLetterBacklog
+	(*LostMessages)(nil),               // 76: tapedeck.v1.LostMessages
+	(*SeekCursor)(nil),                 // 77: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 78: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	63,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	63,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	64,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	64,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
 	0,   // 3: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
-	63,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
-	63,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
-	63,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
-	64,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	64,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
-	63,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	63,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	64,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	64,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	64,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	64,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	65,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	65,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
+	64,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	64,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	65,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	8,   // 12: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
 	13,  // 13: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
 	11,  // 14: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	58,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	63,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	59,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	64,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 17: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
 	8,   // 18: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	59,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	65,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	60,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	66,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
 	12,  // 21: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
 	10,  // 22: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
 	9,   // 23: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
-	63,  // 24: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	63,  // 25: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	64,  // 24: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	64,  // 25: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
 	16,  // 26: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	63,  // 27: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	63,  // 28: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	64,  // 29: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	60,  // 30: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	63,  // 31: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	64,  // 27: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	64,  // 28: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	65,  // 29: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 30: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	64,  // 31: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 32: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	63,  // 33: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	63,  // 34: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	64,  // 33: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	64,  // 34: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 35: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	66,  // 36: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	66,  // 37: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	64,  // 38: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	64,  // 39: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	67,  // 36: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	67,  // 37: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	65,  // 38: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	65,  // 39: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
 	1,   // 40: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	63,  // 41: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	63,  // 42: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	63,  // 43: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	63,  // 44: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	63,  // 45: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	67,  // 46: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	63,  // 47: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	63,  // 48: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	66,  // 49: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	66,  // 50: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	64,  // 51: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	64,  // 52: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	64,  // 41: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 42: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 43: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 44: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 45: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	68,  // 46: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 48: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	67,  // 49: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	67,  // 50: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	65,  // 51: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	65,  // 52: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
 	1,   // 53: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	63,  // 54: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	63,  // 55: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	63,  // 56: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	63,  // 57: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	63,  // 58: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	64,  // 59: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	64,  // 54: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 55: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 56: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 57: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 58: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 59: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
 	26,  // 60: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
 	27,  // 61: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	63,  // 62: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	63,  // 63: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	61,  // 64: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	63,  // 65: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	68,  // 66: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	69,  // 67: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	63,  // 68: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
-	70,  // 69: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	71,  // 70: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
-	72,  // 71: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
-	63,  // 72: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
-	73,  // 73: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	74,  // 74: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
+	64,  // 62: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	64,  // 63: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	62,  // 64: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	64,  // 65: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	69,  // 66: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	70,  // 67: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	64,  // 68: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
+	71,  // 69: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	72,  // 70: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
+	73,  // 71: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
+	64,  // 72: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
+	74,  // 73: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	75,  // 74: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
 	25,  // 75: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
-	75,  // 76: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
-	64,  // 77: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	63,  // 78: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	70,  // 79: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	63,  // 80: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	63,  // 81: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	65,  // 82: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	63,  // 83: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	76,  // 76: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
+	65,  // 77: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	64,  // 78: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	71,  // 79: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	64,  // 80: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	64,  // 81: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	66,  // 82: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	64,  // 83: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
 	9,   // 84: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
 	30,  // 85: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	66,  // 86: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	66,  // 87: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	64,  // 88: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	64,  // 89: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	67,  // 86: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	67,  // 87: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	65,  // 88: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	65,  // 89: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
 	1,   // 90: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	63,  // 91: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	63,  // 92: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	63,  // 93: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	63,  // 94: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	63,  // 95: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	64,  // 96: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	62,  // 97: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	63,  // 98: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	68,  // 99: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	63,  // 100: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	63,  // 101: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	63,  // 102: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	63,  // 103: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	63,  // 104: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	63,  // 105: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	63,  // 106: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	67,  // 107: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	63,  // 108: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	63,  // 109: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 91: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 92: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 93: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 94: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 95: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 96: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 97: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	64,  // 98: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	69,  // 99: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	64,  // 100: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 101: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 102: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 103: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	68,  // 107: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
 	39,  // 110: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
 	39,  // 111: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	64,  // 112: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	76,  // 113: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	45,  // 114: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	46,  // 115: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	44,  // 116: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	77,  // 117: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	64,  // 118: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	73,  // 119: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	2,   // 120: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	47,  // 121: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 122: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 123: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 124: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 125: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 126: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 127: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 128: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 129: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 130: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 131: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 132: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 133: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 134: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 135: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	48,  // 136: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	50,  // 137: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	52,  // 138: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	54,  // 139: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	56,  // 140: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 141: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 142: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 143: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 144: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 145: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 146: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 147: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 148: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 149: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 150: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 151: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 152: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 153: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 154: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	49,  // 155: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	51,  // 156: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	53,  // 157: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	55,  // 158: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	57,  // 159: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	141, // [141:160] is the sub-list for method output_type
-	122, // [122:141] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	65,  // 112: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	77,  // 113: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	46,  // 114: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 115: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 116: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	78,  // 117: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 118: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	74,  // 119: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 120: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	2,   // 121: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 122: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 123: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 124: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 125: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 126: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 127: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 128: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 129: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 130: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 131: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 132: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 133: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 134: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 135: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 136: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 137: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 138: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 139: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 140: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 141: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 142: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 143: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 144: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 145: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 146: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 147: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 148: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 149: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 150: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 151: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 152: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 153: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 154: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 155: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 156: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 157: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 158: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 159: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 160: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	142, // [142:161] is the sub-list for method output_type
+	123, // [123:142] is the sub-list for method input_type
+	123, // [123:123] is the sub-list for extension type_name
+	123, // [123:123] is the sub-list for extension extendee
+	0,   // [0:123] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -6182,7 +6252,7 @@ func file_tapedeck_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -81,6 +81,9 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 			p.facts(n.GetId(), sign)
 		}
 	}
+	for _, link := range s.GetCutLinks() {
+		p.facts("CUT LINK", describeCutLink(link))
+	}
 	if len(s.GetGroups()) == 0 {
 		p.facts("NOT READY", s.GetSelf()+" has no cluster metadata; its log says what it is waiting for")
 	}
@@ -116,6 +119,11 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 		rows = append(rows, []any{g.GetId(), groupName(g), g.GetLeader(), g.GetTerm(), strings.Join(replicas, ",")})
 	}
 	return p.table("GROUP WHAT LEADER TERM REPLICAS", rows)
+}
+
+func describeCutLink(link *tapedeckv1.CutLink) string {
+	return fmt.Sprintf("%s and %s run, but cannot reach each other; repair the network, and stop no node until then",
+		link.GetNode(), link.GetOtherNode())
 }
 
 // showGroups names the first groups that have a condition, if there are any.

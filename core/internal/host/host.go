@@ -82,6 +82,8 @@ type Node interface {
 	Recover(req *call.RecoverCluster, isWaiting func() bool, reply func(*call.RecoveryStatus, *model.Error))
 	// Contact returns the evidence that a node runs.
 	Contact(n model.NodeID) call.Contact
+	// CutLinks returns the pairs of running nodes that cannot reach each other.
+	CutLinks() []call.Link
 }
 
 // Adapter completes the host of one state machine without allocating. Its zero value is ready.
@@ -163,6 +165,7 @@ func (basicNode) DelayStart() (model.Wall, bool)             { return 0, false }
 func (basicNode) Watermarks() *watch.Table                   { return nil }
 func (basicNode) HasReplica(model.GroupID) bool              { return false }
 func (basicNode) PrepareUpgrade(compat.Version)              {}
+func (basicNode) CutLinks() []call.Link                      { return nil }
 func (basicNode) Contact(model.NodeID) call.Contact          { return call.Contact{} }
 
 func (basicNode) Recover(_ *call.RecoverCluster, _ func() bool, reply func(*call.RecoveryStatus, *model.Error)) {

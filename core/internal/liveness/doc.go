@@ -6,7 +6,7 @@
 //
 // # States
 //
-// A Peer is in one of five states:
+// A Peer is in one of six states:
 //
 //	Unknown -> Live          the first packet of a process
 //	Live    -> Silent        no packet for the timeout: it is dead, frozen or cut off
@@ -15,6 +15,8 @@
 //	any     -> Closed        a connection has ended
 //	Silent, Closed -> OneWay a packet; Live instead if the last confirmation is recent
 //	OneWay  -> Live          a confirmation
+//	Live, OneWay -> Stalled  heartbeats pass, but either node's probes do not (probes.go)
+//	Stalled -> Live, OneWay  the probes pass
 //
 // Timeouts run only while this node watches the peer: while one of the two leads a group that the other follows, or
 // a request has asked about it. Other pairs of nodes exchange no heartbeats. Time in which this node did not run
@@ -36,6 +38,10 @@
 //
 // Both corrections are harmless if the list is outdated, and it is sent again for as long as the digests differ.
 //
+// # Cut links
+//
+// A peer that is not Live may still work with the other nodes. Nodes find that out by exchanging a Report (links.go).
+//
 // # The caller's duties
 //
 //  1. Pass every valid packet to Heard, every lost connection to Close, and a new process to Restart.
@@ -43,6 +49,8 @@
 //  3. Send the result of Heartbeat once per interval, ahead of all other traffic. Repeat it while the event loop is
 //     busy, but for at most Stalls.Limit, so that a node whose loop is stuck becomes Silent.
 //  4. Keep Claims equal to what the replicas lead and follow.
+//  5. From cluster version 7, send what Probe and Reporter.Send ask for once per interval, and ignore the raft
+//     messages of a Stalled peer. It could otherwise win elections with the small packets that still pass.
 //
 // Before cluster version 6 a hello takes the place of the heartbeat, and its response is the confirmation. There are
 // no digests then, so idle groups still send raft heartbeats, although rarely.

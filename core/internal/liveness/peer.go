@@ -17,11 +17,12 @@ const (
 	OneWay
 	Silent
 	Closed
+	Stalled
 )
 
 // String returns the state as a metric's label.
 func (s State) String() string {
-	return [...]string{"unknown", "live", "one_way", "silent", "closed"}[s]
+	return [...]string{"unknown", "live", "one_way", "silent", "closed", "stalled"}[s]
 }
 
 // Timing has the limits of all peers.
@@ -31,6 +32,8 @@ type Timing struct {
 	// ConfirmTimeout is the limit without a confirmation. It is longer than Timeout, because the peer must first notice
 	// that it hears this node.
 	ConfirmTimeout time.Duration
+	// Probes says that the peers acknowledge probes. No peer is Stalled otherwise.
+	Probes bool
 }
 
 // Heartbeat is what two nodes exchange once per interval.
@@ -41,6 +44,8 @@ type Heartbeat struct {
 	Echo   model.Mono
 	Wanted bool   // the sender watches the receiver, which must respond
 	Claims uint64 // the digest of the groups that the sender leads and the receiver should follow
+	// Stalled says that the sender's probes fail. It is not coded, because the kind of the packet's item carries it.
+	Stalled bool
 }
 
 // Code implements wire.Coder.
@@ -53,7 +58,7 @@ func (h *Heartbeat) Code(c *wire.Codec) {
 
 // Peer is the liveness of one other node. The zero value is Unknown.
 type Peer struct {
-	state    State
+	state    State  // never Stalled, which probes adds
 	failures uint64 // transitions out of Live
 
 	heardAt     model.Mono // of the last packet, if everHeard
@@ -70,10 +75,18 @@ type Peer struct {
 	handled  model.Mono // the highest Heartbeat.Echo
 
 	repair repairTimer
+	probes probes
 }
 
 // State returns the present state.
-func (p *Peer) State() State { return p.state }
+func (p *Peer) State() State {
+	if p.isHeard() && p.IsStalled() {
+		return Stalled
+	}
+	return p.state
+}
+
+func (p *Peer) isHeard() bool { return p.state == Live || p.state == OneWay }
 
 // Failures counts how often the peer has ceased to be Live.
 func (p *Peer) Failures() uint64 { return p.failures }
@@ -96,18 +109,23 @@ func (p *Peer) Late(now model.Mono, t Timing) bool {
 }
 
 // LiveUntil returns when a watched peer will cease to be Live unless it is heard, or when it did.
-func (p *Peer) LiveUntil() model.Mono { return min(p.hearBy, p.confirmBy) }
+func (p *Peer) LiveUntil() model.Mono {
+	if p.IsStalled() {
+		return min(p.hearBy, p.confirmBy, p.probes.stalledAt)
+	}
+	return min(p.hearBy, p.confirmBy)
+}
 
 // Deadline returns when Check may change the state.
 func (p *Peer) Deadline() model.Mono {
 	if !p.watched || p.state != Live {
 		return model.Never
 	}
-	return p.LiveUntil()
+	return min(p.hearBy, p.confirmBy)
 }
 
 func (p *Peer) enter(s State) {
-	if p.state == Live && s != Live {
+	if p.State() == Live && s != Live {
 		p.failures++
 	}
 	p.state = s
@@ -145,6 +163,7 @@ func (p *Peer) Receive(now model.Mono, t Timing, h Heartbeat) bool {
 	}
 	p.received = h.Sent
 	p.owesReply = p.owesReply || h.Wanted
+	p.changeProbes(now, func(pr *probes) { pr.peerFailed = h.Stalled })
 	if h.Echo != 0 {
 		p.handled = max(p.handled, min(h.Echo, now))
 		p.Confirm(now, t)
@@ -153,7 +172,10 @@ func (p *Peer) Receive(now model.Mono, t Timing, h Heartbeat) bool {
 }
 
 // Close takes the end of a connection.
-func (p *Peer) Close() { p.enter(Closed) }
+func (p *Peer) Close() {
+	p.enter(Closed)
+	p.probes.doubted = [Lanes]bool{DataLane: true, ControlLane: true}
+}
 
 // Restart forgets what was known of the peer's previous process.
 func (p *Peer) Restart() {
@@ -180,9 +202,13 @@ func (p *Peer) Excuse(now model.Mono, t Timing, absent time.Duration) {
 // Check applies the timeouts. sharesGroups says that one of the two nodes leads a group that the other follows.
 func (p *Peer) Check(now model.Mono, t Timing, sharesGroups bool) {
 	wasWatched := p.watched
-	p.watched = sharesGroups || now < p.askedUntil || p.state == OneWay
+	if !t.Probes {
+		p.probes = probes{}
+	}
+	isProbed := p.state == Live && (p.probes.hasDoubt() || p.IsStalled())
+	p.watched = sharesGroups || now < p.askedUntil || p.state == OneWay || isProbed
 	switch {
-	case !p.watched || (p.state != Live && p.state != OneWay):
+	case !p.watched || !p.isHeard():
 	case !wasWatched && p.state == Live: // it has owed no heartbeats so far
 		p.hearBy = max(p.hearBy, now.Add(t.Timeout))
 		p.confirmBy = max(p.confirmBy, now.Add(t.ConfirmTimeout))
@@ -195,8 +221,8 @@ func (p *Peer) Check(now model.Mono, t Timing, sharesGroups bool) {
 
 // Heartbeat returns this interval's heartbeat without its digest, if one is due.
 func (p *Peer) Heartbeat(now model.Mono) (h Heartbeat, due bool) {
-	h = Heartbeat{Sent: now, Wanted: p.watched}
-	if p.state == Live || p.state == OneWay {
+	h = Heartbeat{Sent: now, Wanted: p.watched, Stalled: p.probes.hasFailed()}
+	if p.isHeard() {
 		h.Echo = p.received
 	}
 	due = p.watched || p.owesReply

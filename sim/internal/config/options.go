@@ -175,7 +175,7 @@ type LoadFields[R ~int] struct {
 	Pace  int
 	Brief int // 1: the liveness phase loses no node and waits less
 	// Minority is the fault that one node has in the liveness phase: 1 down, 2 a slow disk, 3 a full disk, 4 damaged
-	// segments, 5 a wrong clock; 0: none.
+	// segments, 5 a wrong clock, 6 a bad link; 0: none.
 	Minority int
 	// SetupFaults is the mean time between faults while the cluster and its topics are created; 0: none.
 	SetupFaults time.Duration

@@ -18,6 +18,7 @@ const (
 	MinorityFull
 	MinorityDamaged
 	MinorityWrongClock
+	MinorityBadLink
 )
 
 // supportedOffset leaves room for drift within the difference that nodes tolerate.
@@ -89,6 +90,9 @@ func drawMinority(s *random.Stream, o *Options) {
 	}
 	o.Load.Minority = random.Pick(s, MinorityDown, MinorityDown, MinoritySlow, MinorityFull, MinorityDamaged,
 		MinorityWrongClock)
+	if o.Load.Minority == MinorityDown && s.IntN(2) == 0 {
+		o.Load.Minority = MinorityBadLink
+	}
 	if l := &o.Limits; o.Load.Minority == MinorityFull && l.FreeLow == 1 {
 		l.FreeLow = 16 << 20 // the disk is low, but has room for the rest of the run
 		l.FreeHigh = 2 * l.FreeLow

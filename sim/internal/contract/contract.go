@@ -41,6 +41,7 @@ var (
 	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
 	incidentCheck   = contract{"failing handlers are contained and diagnosed", failingHandlers}
 	livenessCheck   = contract{"only failed nodes lose their groups", nodeLiveness}
+	partialCheck    = contract{"a bad link stops nobody", partialFaults}
 	shareCheck      = contract{"share consumers get every record in time", shareGroups}
 	letterCheck     = contract{"every lost dead letter is counted", lostLetters}
 	progressCheck   = contract{"work gets done", drawnProgress}
@@ -64,6 +65,9 @@ const lossEvery = 4
 
 // livenessEvery is the share of the contract numbers that also run livenessCheck.
 const livenessEvery = 4
+
+// partialEvery is the share of the contract numbers that also run partialCheck.
+const partialEvery = 6
 
 // letterEvery is the share of the contract numbers that also run letterCheck.
 const letterEvery = 4
@@ -153,6 +157,9 @@ func Run(parent *world.World) {
 	}
 	if parent.Opts.Load.Contract%letterEvery == 1 {
 		runOne(parent, letterCheck)
+	}
+	if parent.Opts.Load.Contract%partialEvery == 2 {
+		runOne(parent, partialCheck)
 	}
 }
 

@@ -121,5 +121,6 @@ func (c *cluster) bulkCatchUp() {
 	for range missed {
 		c.once(publishTo(1, bulkMessage()))
 	}
+	c.wait(5 * time.Second) // the node is not ready without these messages
 	c.transfersAtMost("catching up", missed+1, c.startNodes)
 }

@@ -23,9 +23,17 @@ func FalseAlarm(w *world.World, observer *world.Node) string {
 			return fmt.Sprintf("the condition of %s holds", alert)
 		}
 	}
+	for _, n := range t.serving {
+		if !n.Host.Shard().CaughtUp() {
+			return fmt.Sprintf("%s is not ready", n.ID)
+		}
+	}
 	result, err := t.ask(observer, &call.GetCluster{})
 	if err != nil {
 		return fmt.Sprintf("%s gives no status: %v", observer.ID, err)
+	}
+	if cut := result.(*call.GetClusterResult).CutLinks; len(cut) > 0 {
+		return fmt.Sprintf("%s reports the cut links %v", observer.ID, cut)
 	}
 	for _, n := range result.(*call.GetClusterResult).Nodes {
 		if !n.Reachable || n.DiskLow {

@@ -3,6 +3,7 @@ package workload
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -22,6 +23,7 @@ var minorityProbes = []string{
 	config.MinorityFull:       "minority stays full",
 	config.MinorityDamaged:    "minority is damaged",
 	config.MinorityWrongClock: "minority keeps a wrong clock",
+	config.MinorityBadLink:    "minority keeps a bad link",
 }
 
 // failMinority gives the leader of some group the run's lasting fault, if every group can do without it.
@@ -30,6 +32,9 @@ func (r *Runner) failMinority() {
 	kind := w.Opts.Load.Minority
 	catalog, why := w.Catalog()
 	if kind == 0 || kind >= len(minorityProbes) || why != "" || !survivesOne(catalog) {
+		return
+	}
+	if kind == config.MinorityBadLink && compat.Active(catalog) < compat.V7 {
 		return
 	}
 	s := w.Stream("minority")
@@ -57,6 +62,8 @@ func (r *Runner) failNode(n *world.Node, kind int, s *random.Stream) (mend func(
 	case config.MinorityFull:
 		w.WatchDisks()
 		return strike(config.Strike{Kind: config.StrikeFull, Free: w.Opts.Limits.FreeLow - 1})
+	case config.MinorityBadLink:
+		return faults.DrawPartial(w, s, n, false).Begin(w)
 	case config.MinorityDamaged:
 		strike(config.Strike{Kind: config.StrikeSegmentDamage, Draw: s.Uint64()})
 		return func() {} // the node must repair itself

@@ -47,6 +47,7 @@ type Invariants struct {
 	subscriptions map[string]appliedSubscription
 
 	retention  retention
+	readiness  readiness
 	losses     *lossChecks
 	powerLoss  powerLossChecks
 	compaction compactionChecks
@@ -129,7 +130,10 @@ func newInvariants(w *World) *Invariants {
 }
 
 // started and stopped begin and end a boot.
-func (v *Invariants) started(n *Node) { v.seen[n.Index] = map[model.GroupID]*lastLook{} }
+func (v *Invariants) started(n *Node) {
+	v.seen[n.Index] = map[model.GroupID]*lastLook{}
+	v.readiness.started(n, v.w.Loop.Now)
+}
 func (v *Invariants) stopped(n *Node) {
 	for group, look := range v.seen[n.Index] { // order: each has an entry of its own
 		v.ends[logOf{group, look.replica}] = look.end
@@ -161,6 +165,7 @@ func (v *Invariants) after(n *Node) {
 		}
 	}
 	v.checkStepWork(n)
+	v.checkReadiness(n)
 	v.sampleAudit(n)
 	if kept := shard.RecentBytes(); kept > v.recent {
 		v.w.Violate("memory within bounds", "%s caches %d bytes of applied entries; its limit is %d",
@@ -197,6 +202,7 @@ func (v *Invariants) replica(n *Node, r *replica.Replica) {
 	}
 	if view.Applied != look.applied {
 		look.applied = view.Applied
+		v.readiness.noteApplied(v.w.Loop.Now, &view)
 		v.machine(n, &view)
 	}
 }

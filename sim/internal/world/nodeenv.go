@@ -314,8 +314,10 @@ func (n *Node) SendControl(to model.NodeID, parts [][]byte) {
 	n.send(to, parts, n.World.Net.SendControl)
 }
 
-// SendHeartbeat implements node.HeartbeatSender. Control packets take no time here, so it shares their connection.
-func (n *Node) SendHeartbeat(to model.NodeID, parts [][]byte) { n.SendControl(to, parts) }
+// SendHeartbeat implements node.HeartbeatSender.
+func (n *Node) SendHeartbeat(to model.NodeID, parts [][]byte) {
+	n.send(to, parts, n.World.Net.SendHeartbeat)
+}
 
 func (n *Node) send(to model.NodeID, parts [][]byte, transmit func(from, to model.NodeID, data []byte)) {
 	packet := wire.Pieces(parts).Join()

@@ -39,6 +39,7 @@ var ownProbes = []string{
 	"lost at rest: behind", "lost at rest: blocked-loop", "heartbeats repeated for a late event loop",
 	"minority stays down", "minority stays slow", "minority stays full", "minority is damaged",
 	"minority keeps a wrong clock",
+	"minority keeps a bad link",
 	"disk full", "disk fails", "stopped by its disk", "start failed by the disk",
 	"flipped bit", "lost write", "misdirected write", "damaged folder refused", "wiped", "set back", "own folder back",
 	"segment truncated", "segment emptied", "segment deleted", "segment unreadable", "segment misplaced",

@@ -36,6 +36,7 @@ func (v *Invariants) forgetLostHistory(view *replica.View) {
 	}
 	v.histories[view.Group] = history
 	v.losses.isOff = true
+	v.readiness.forget(view.Group)
 	v.watch.Trim(view.Group, view.First-1)
 	if view.Kind == model.GroupCoordinator {
 		v.watch.ForgetCursors()

@@ -13,10 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// catchUpDelay gives a leader time to follow its first heartbeat, which does not reveal
-// how far a follower is behind, with entries or a snapshot. It covers the retry of a lost snapshot.
-const catchUpDelay = 2 * time.Second
-
 // Sample is a node's state at one time.
 type Sample struct {
 	core.Health
@@ -37,11 +33,8 @@ type Monitor struct {
 
 type groupState struct {
 	core.GroupHealth
-	present     bool      // in the sample being processed
-	windowBytes uint64    // published in the current rate window
-	leaderSince time.Time // zero while no leader is known
-	target      uint64    // index at which the replica has caught up
-	targetSet   bool
+	present     bool   // in the sample being processed
+	windowBytes uint64 // published in the current rate window
 }
 
 // New returns a monitor that logs changes to log.
@@ -63,7 +56,6 @@ func (m *Monitor) Observe(s Sample) {
 		return
 	}
 	var changes groupChanges
-	caughtUp := s.MetadataLeader != ""
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		state := m.groups[g.ID]
@@ -78,9 +70,6 @@ func (m *Monitor) Observe(s Sample) {
 		m.elections[g.Kind] += g.Elections - state.Elections
 		m.traffic.add(state, g)
 		state.GroupHealth, state.present = *g, true
-		if !state.checkCaughtUp(s.Time) && (g.Required || g.Kind == model.GroupMeta) {
-			caughtUp = false
-		}
 	}
 	for id, state := range m.groups {
 		if !state.present {
@@ -91,28 +80,11 @@ func (m *Monitor) Observe(s Sample) {
 	}
 	m.traffic.endSample(s.Time, m.groups)
 	m.events.observe(&s, &changes)
-	if caughtUp && !m.caughtUp {
+	if s.CaughtUp && !m.caughtUp {
 		m.caughtUp = true
 		m.events.log.Info("replicas have caught up")
 	}
 	m.last = s
-}
-
-// checkCaughtUp compares with the leader's commit index of one sample ago, because under load
-// a healthy follower is always slightly behind. Once reached, the target no longer moves.
-func (g *groupState) checkCaughtUp(now time.Time) bool {
-	switch {
-	case g.targetSet && g.Applied >= g.target:
-		return true
-	case !g.HasLeader:
-		g.leaderSince = time.Time{}
-	case g.leaderSince.IsZero():
-		g.leaderSince = now
-	case now.Sub(g.leaderSince) >= catchUpDelay:
-		g.target, g.targetSet = g.LeaderCommit, true
-		return g.Applied >= g.target
-	}
-	return false
 }
 
 // CaughtUp reports whether the node's replicas have caught up since it started. Groups without

@@ -25,6 +25,7 @@ type harness struct {
 func newHarness(t *testing.T, topics int) *harness {
 	h := &harness{T: t, Sample: Sample{Time: time.Unix(1, 0), Catalog: &Catalog{}}}
 	h.MetadataLeader = "n1"
+	h.CaughtUp = true
 	for i := range topics {
 		h.Groups = append(h.Groups, core.GroupHealth{ID: model.GroupID(100 + i), Kind: model.GroupPartition,
 			Topic: fmt.Sprint("t", i), Replica: 1, Leading: true, HasLeader: true, Required: true})
@@ -111,28 +112,6 @@ func TestCountersSurviveReplacedReplica(t *testing.T) {
 	if s := h.scrape(); s["topic_published_messages_total t0"] != 55 || s["elections_total partition"] != 4 {
 		t.Error(s)
 	}
-}
-
-func TestCaughtUp(t *testing.T) {
-	h := newHarness(t, 3)
-	behind, wiped, noQuorum := &h.Groups[0], &h.Groups[1], &h.Groups[2]
-	noQuorum.HasLeader, noQuorum.Required = false, false
-	expect := func(want bool, seconds int, when string) {
-		t.Helper()
-		if h.run(seconds); h.monitor.CaughtUp() != want {
-			t.Fatalf("%s: caught up is %v", when, !want)
-		}
-	}
-	expect(false, 1, "after only a heartbeat")
-	behind.LeaderCommit = 100
-	expect(false, 5, "with a replica behind")
-	behind.Applied, behind.LeaderCommit = 105, 110
-	wiped.Replica, wiped.HasLeader = 0, false
-	expect(false, 5, "with a replica missing")
-	wiped.Replica, wiped.HasLeader = 2, true
-	expect(true, 3, "following under load")
-	wiped.Replica, wiped.LeaderCommit = 3, 1000
-	expect(true, 5, "during a later move")
 }
 
 func TestLog(t *testing.T) {

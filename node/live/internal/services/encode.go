@@ -441,6 +441,9 @@ func fromGaps(gaps call.Gaps) (out []*tapedeckv1.OffsetGap) {
 func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tapedeckv1.GetClusterResponse {
 	out := &tapedeckv1.GetClusterResponse{Self: string(r.Self), MapVersion: r.MapVersion,
 		ClusterVersion: uint32(r.ClusterVersion)}
+	for _, link := range r.CutLinks {
+		out.CutLinks = append(out.CutLinks, &tapedeckv1.CutLink{Node: string(link.A), OtherNode: string(link.B)})
+	}
 	for i := range r.Nodes {
 		v := &r.Nodes[i]
 		out.Nodes = append(out.Nodes, &tapedeckv1.NodeInfo{

@@ -88,6 +88,7 @@ function summarize(cluster: GetClusterResponse) {
   const partitions = groups.filter((group) => group.kind === GroupKind.PARTITION);
   const unavailable = groups.filter(({ state }) => groupStates[state] === "bad").length;
   const degraded =
+    cluster.cutLinks.length > 0 ||
     cluster.nodes.some((node) => !node.reachable || node.otherDirectory || node.diskLow) ||
     groups.some((group) => group.lacksReplicas || group.unrepaired);
   const health: [Tone, string] = unavailable
@@ -213,11 +214,16 @@ function DiskUse({ node }: { node: NodeInfo }) {
   );
 }
 
-function Totals({ nodes, down, partitions, self, clusterId, clusterVersion }: Summary) {
+function Totals({ nodes, down, cutLinks, partitions, self, clusterId, clusterVersion }: Summary) {
   const withTone = (tone: Tone) => count(partitions.filter(({ state }) => groupStates[state] === tone).length);
   const underReplicated = partitions.filter(({ state }) => state === "Under-replicated");
   return (
     <>
+      {cutLinks.map(({ node, otherNode }) => (
+        <Notice key={`${node} ${otherNode}`} tone="warn" title={`The link between ${node} and ${otherNode} is cut`}>
+          Both nodes run, but cannot reach each other. Repair the network, and stop no node until then.
+        </Notice>
+      ))}
       {down.size > 0 && (
         <Notice tone="warn" title={`${plural(down.size, "node")} unreachable`}>
           {self} cannot reach {[...down].join(", ")}. A partition stays available while most of its replicas are up.

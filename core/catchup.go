@@ -1,0 +1,41 @@
+package core
+
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/catchup"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// CaughtUp reports whether the leaders have found this node's replicas in sync since it started. Groups without a
+// quorum do not count. It stays true.
+func (s *Shard) CaughtUp() bool { return s.catchUp.IsReady() }
+
+// catchUpHost is the shard as core/internal/catchup sees it.
+type catchUpHost struct{ kafkaLeaderHost }
+
+var _ catchup.Host = catchUpHost{}
+
+// IsUp implements catchup.Host.
+func (h catchUpHost) IsUp(r model.Replica) bool {
+	if r.Node == h.s.cfg.Self {
+		return r.Disk == h.s.self.Disk
+	}
+	return h.s.peers.replicaIsUp(r)
+}
+
+// Follows implements catchup.Host.
+func (h catchUpHost) Follows(id model.GroupID) bool {
+	_, hasLeader := h.Leader(id)
+	return hasLeader && h.s.Replica(id).Applied() >= h.s.Replica(id).LeaderCommit()
+}
+
+// IsDamaged implements catchup.Host.
+func (h catchUpHost) IsDamaged(id model.GroupID) bool {
+	m := h.s.byGroup[id]
+	return m != nil && len(m.damage.ranges) > 0
+}
+
+// Call implements catchup.Host.
+func (h catchUpHost) Call(id model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	h.s.startAsk(groupAsk{then: then}, id, req)
+}

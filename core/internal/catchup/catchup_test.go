@@ -1,0 +1,104 @@
+package catchup
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const partition model.GroupID = 7
+
+type fakeCatalog struct {
+	model.Catalog
+	version uint64
+}
+
+func (c fakeCatalog) Version() uint64 { return c.version }
+
+func (fakeCatalog) Groups() []*model.Group {
+	replicas := []model.Replica{{ID: 1, Node: "a"}, {ID: 2, Node: "b"}, {ID: 3, Node: "c"}}
+	return []*model.Group{{ID: partition, Replicas: replicas}}
+}
+
+// fakeNode is node "a". The metadata leader has version 5.
+type fakeNode struct {
+	now                         model.Mono
+	version                     uint64
+	isAlone, isBehind, isBroken bool
+	missing                     []model.NodeID
+	refusal                     *model.Error
+	responses                   []func()
+}
+
+func (n *fakeNode) Now() model.Mono              { return n.now }
+func (*fakeNode) Self() model.NodeID             { return "a" }
+func (n *fakeNode) Catalog() model.Catalog       { return fakeCatalog{version: n.version} }
+func (*fakeNode) Leads(model.GroupID) bool       { return false }
+func (n *fakeNode) IsUp(r model.Replica) bool    { return r.Node == "a" || !n.isAlone }
+func (n *fakeNode) Follows(g model.GroupID) bool { return g == model.MetaGroup || !n.isBehind }
+func (n *fakeNode) IsDamaged(model.GroupID) bool { return n.isBroken }
+
+func (n *fakeNode) Call(g model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+	n.responses = append(n.responses, func() {
+		switch {
+		case g == model.MetaGroup:
+			then(&call.Done{MapVersion: 5}, nil)
+		case n.refusal != nil:
+			then(nil, n.refusal)
+		default:
+			then(&call.Located{Missing: n.missing}, nil)
+		}
+	})
+}
+
+func (n *fakeNode) run(t *Tracker, d time.Duration) {
+	for end := n.now.Add(d); n.now < end; n.now = n.now.Add(50 * time.Millisecond) {
+		t.Tick()
+		responses := n.responses
+		n.responses = nil
+		for _, respond := range responses {
+			respond()
+		}
+	}
+}
+
+func TestReadiness(t *testing.T) {
+	self := []model.NodeID{"a"}
+	noLeader := model.Errorf(model.Unavailable, "no leader")
+	unknownCall := model.Errorf(model.Unimplemented, "a coordinator does not serve this")
+	for name, c := range map[string]struct {
+		node         fakeNode
+		soon, atLast bool
+	}{
+		"in sync":                        {fakeNode{version: 5}, true, true},
+		"another replica is behind":      {fakeNode{version: 5, missing: []model.NodeID{"b"}}, true, true},
+		"only the leader knows of a lag": {fakeNode{version: 5, missing: self}, false, false},
+		"an old catalog":                 {fakeNode{version: 4}, false, false},
+		"no leader":                      {fakeNode{version: 5, refusal: noLeader}, false, false},
+		"no quorum":                      {fakeNode{version: 5, isAlone: true}, false, true},
+		"an older leader":                {fakeNode{version: 5, refusal: unknownCall}, true, true},
+		"an older leader, and a lag":     {fakeNode{version: 5, refusal: unknownCall, isBehind: true}, false, false},
+		"damage that awaits its repair":  {fakeNode{version: 5, missing: self, isBroken: true}, true, true},
+	} {
+		tracker := New(&c.node)
+		c.node.run(tracker, time.Second)
+		soon := tracker.IsReady()
+		c.node.run(tracker, time.Minute)
+		if soon != c.soon || tracker.IsReady() != c.atLast {
+			t.Errorf("%s: ready after a second: %t, and after a minute: %t", name, soon, tracker.IsReady())
+		}
+	}
+}
+
+func TestAReadyNodeStaysReady(t *testing.T) {
+	n := &fakeNode{version: 5}
+	tracker := New(n)
+	n.run(tracker, time.Second)
+	n.missing = []model.NodeID{"a"}
+	n.run(tracker, time.Minute)
+	if !tracker.IsReady() || tracker.Next() != model.Never {
+		t.Errorf("ready: %t, next pass at %v", tracker.IsReady(), tracker.Next())
+	}
+}

@@ -117,9 +117,14 @@ func (c *healthScan) available(r model.Replica) bool { return r.Disk != 0 && c.d
 
 // reporter returns the node that reports g while it has no leader.
 func (c *healthScan) reporter(g *model.Group) model.NodeID {
-	for _, r := range g.Replicas {
-		if c.available(r) && (!g.Change.Removed || g.Change.Remove != r.ID) {
-			return r.Node
+	// A node with a cut link may miss a leader that the others have.
+	for _, allowsCutLinks := range []bool{false, true} {
+		for _, r := range g.Replicas {
+			isMember := !g.Change.Removed || g.Change.Remove != r.ID
+			hasCutLink := len(c.s.heartbeats.cutFrom(r.Node)) > 0
+			if c.available(r) && isMember && (allowsCutLinks || !hasCutLink) {
+				return r.Node
+			}
 		}
 	}
 	if c.available(g.Change.Add) {

@@ -279,7 +279,8 @@ func restartBehindSlowLink(t *testing.T, l *linkedSite) {
 	check(t, returning.Launch())
 	eventually(t, patience, func() error { return checkReady(t, returning) })
 	t.Logf("ready after %.0fs", time.Since(began).Seconds())
-	for _, p := range must(l.admin.GetTopic(t.Context(), topic))(t).GetPartitions() {
+	described := must(l.admin.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: topic}))(t)
+	for _, p := range described.GetPartitions() {
 		if p.GetAtRisk() {
 			t.Errorf("partition %d is at risk although all nodes are ready", p.GetPartition())
 		}

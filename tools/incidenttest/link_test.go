@@ -250,7 +250,7 @@ func playLinkIncident(t *testing.T, l *linkedSite, incident linkIncident) {
 	check(t, l.cluster.CLI().RunAll(t.Context(), "cluster wait --within 1m"))
 }
 
-// TestIntegrationReadyMeansCaughtUp restarts a node behind a slow link, and stops the next one as soon as that is ready.
+// TestIntegrationReadyMeansCaughtUp restarts a node behind a slow link, and stops the next one when it is ready.
 func TestIntegrationReadyMeansCaughtUp(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) { restartBehindSlowLink(t, startLinkedSite(t, nodes)) })

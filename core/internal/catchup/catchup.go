@@ -1,8 +1,8 @@
 // Package catchup decides when a node that has started is ready: when stopping another node costs no quorum that this
 // node could have kept.
 //
-// A follower cannot tell by itself. Raft's heartbeats name no entry that it lacks, and the entries may wait behind other
-// data for a long time. The node therefore makes passes over its groups, and asks each leader:
+// A follower cannot tell by itself. Raft's heartbeats name no entry that it lacks, and the entries may wait behind
+// other data for a long time. The node therefore makes passes over its groups, and asks each leader:
 //
 //  1. The metadata leader names a version of the catalog, which the node waits for. It then knows its groups.
 //  2. The leader of every other group says whether the node's replica is in sync. One such response settles the group.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
@@ -117,20 +118,25 @@ func (c *healthScan) available(r model.Replica) bool { return r.Disk != 0 && c.d
 
 // reporter returns the node that reports g while it has no leader.
 func (c *healthScan) reporter(g *model.Group) model.NodeID {
-	// A node with a cut link may miss a leader that the others have.
-	for _, allowsCutLinks := range []bool{false, true} {
-		for _, r := range g.Replicas {
-			isMember := !g.Change.Removed || g.Change.Remove != r.ID
-			hasCutLink := len(c.s.heartbeats.cutFrom(r.Node)) > 0
-			if c.available(r) && isMember && (allowsCutLinks || !hasCutLink) {
-				return r.Node
-			}
+	for _, r := range g.Replicas {
+		if c.available(r) && (!g.Change.Removed || g.Change.Remove != r.ID) {
+			return r.Node
 		}
 	}
 	if c.available(g.Change.Add) {
 		return g.Change.Add.Node
 	}
 	return c.firstUp
+}
+
+// mayMissLeader reports whether the other replicas have a quorum, whose leader can be behind a cut link.
+func (c *healthScan) mayMissLeader(g *model.Group) bool {
+	isCutOff := func(r model.Replica) bool {
+		p := c.s.peers.get(r.Node)
+		return p != nil && p.cut.IsCut()
+	}
+	isOther := func(r model.Replica) bool { return r.Node != c.s.cfg.Self && c.available(r) }
+	return slices.ContainsFunc(g.Replicas, isCutOff) && g.GoesOnWithout(0, isOther)
 }
 
 func (c *healthScan) group(catalog model.Catalog, g *model.Group) GroupHealth {
@@ -156,7 +162,7 @@ func (c *healthScan) group(catalog model.Catalog, g *model.Group) GroupHealth {
 		}
 		h.UnderReplicated = h.Leading && c.currentVoters(m) < wanted
 	}
-	if !h.HasLeader && c.reporter(g) == c.s.cfg.Self {
+	if !h.HasLeader && c.reporter(g) == c.s.cfg.Self && !c.mayMissLeader(g) {
 		h.Leaderless, h.UnderReplicated = true, true
 	}
 	return h

@@ -116,7 +116,12 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 	}
 	own := s.handicapsOf(s.cfg.Self) &^ ignored
 	if own != 0 {
-		if best := rankSuccessors(s.candidates(m)); len(best) > 0 && best[0].handicaps < own {
+		// A replica that is about to lose its vote would hand the group back at once.
+		isLeaving := func(c candidate) bool {
+			return c.id == g.Change.Remove || (c.id == g.Change.Add.ID && g.Change.Add.Learner)
+		}
+		best := rankSuccessors(slices.DeleteFunc(s.candidates(m), isLeaving))
+		if len(best) > 0 && best[0].handicaps < own {
 			return best[0].id, own.tolerated()
 		}
 	}
@@ -133,9 +138,9 @@ func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
 // tolerated returns how long a node with these handicaps leads before a better one takes over.
 func (h handicaps) tolerated() time.Duration {
 	switch {
-	case h&(lacksStore|hasCutLink) != 0:
+	case h&lacksStore != 0:
 		return 0
-	case h&lowOnSpace != 0:
+	case h&(lowOnSpace|hasCutLink) != 0:
 		return roomAfter
 	}
 	return balanceAfter

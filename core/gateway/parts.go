@@ -80,11 +80,12 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		}
 		l := resp.(*call.Located)
 		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
-		st.AtRisk = st.AtRisk || len(l.Missing) > 0
+		missing := withCutReplicas(g, id, l.Missing)
+		st.AtRisk = st.AtRisk || len(missing) > 0
 		// With a lost range no replica is healthy, although each still counts toward the quorum.
 		st.AtRisk = st.AtRisk || slices.ContainsFunc(l.Warnings, call.IsDataLoss)
 		st.Warnings = append(st.Warnings, l.Warnings...)
-		st.LossesTolerated = g.lossesTolerated(id, l.Missing)
+		st.LossesTolerated = g.lossesTolerated(id, missing)
 		if locate != nil {
 			st.Located = new(l.Offset)
 		}

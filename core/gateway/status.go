@@ -36,6 +36,25 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 	return uint32(max(spare, 0))
 }
 
+// withCutReplicas adds one end of each cut link between a partition's replicas to those that are behind. The two cannot
+// form a quorum with each other.
+func withCutReplicas(g *Gateway, id model.GroupID, behind []model.NodeID) []model.NodeID {
+	group, ok := g.h.Catalog().Group(id)
+	if !ok {
+		return behind
+	}
+	counts := func(n model.NodeID) bool {
+		isOnNode := func(r model.Replica) bool { return r.Node == n }
+		return slices.ContainsFunc(group.Replicas, isOnNode) && !slices.Contains(behind, n) && g.serves(n)
+	}
+	for _, link := range g.node.CutLinks() {
+		if counts(link.A) && counts(link.B) {
+			behind = append(slices.Clone(behind), link.B)
+		}
+	}
+	return behind
+}
+
 func deadLetterSources(cat model.Catalog, topic string) (sources []string) {
 	if !model.IsDeadLetterTopic(cat, topic) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/reports"
@@ -71,6 +72,7 @@ func partialFaults(c *cluster) {
 	}
 	r.checkStatus()
 	r.checkLeadersStay()
+	r.checkSecondFault()
 
 	mend()
 	c.resolves(func() string { return reports.FalseAlarm(c.World, c.anyNode()) })
@@ -202,6 +204,38 @@ func (r *partialRun) checkStatus() {
 	firing := reports.Firing(r.Nodes...)
 	r.require(firing[reports.PeerUnreachable], "%v, and no alert fires", r.fault)
 	r.require(!firing[reports.PartitionsLeaderless], "%v, and an alert reports partitions without a leader", r.fault)
+}
+
+// checkSecondFault requires that the status announces which partitions the loss of another node would stop, and that
+// the alert then fires.
+func (r *partialRun) checkSecondFault() {
+	if !r.fault.StopsHeartbeats() {
+		return
+	}
+	a, b := r.fault.Node, r.fault.Peers[0]
+	lost := random.Pick(r.rand, slices.DeleteFunc(slices.Clone(r.Nodes), func(n *world.Node) bool {
+		return n == a || n == b
+	})...)
+	described := r.topic("t")
+	catalog := lost.Host.Shard().Catalog()
+	topic, _ := catalog.Topic("t")
+	stopsSome := false
+	for p, id := range topic.Partitions {
+		g, _ := catalog.Group(id)
+		isOn := func(n *world.Node) bool {
+			return slices.ContainsFunc(g.Replicas, func(r model.Replica) bool { return r.Node == n.ID })
+		}
+		if status := described.Partitions[p]; isOn(a) && isOn(b) {
+			r.require(status.AtRisk && status.LossesTolerated == 0, "%v, and partition %d is %+v", r.fault, p, status)
+			stopsSome = stopsSome || isOn(lost)
+		}
+	}
+	if stopsSome && len(r.Nodes) > 3 { // three nodes would lose the metadata too, which has another alert
+		lost.Crash(config.KeepUnsynced)
+		r.wait(5 * time.Second)
+		r.require(reports.Firing(a, b)[reports.PartitionsLeaderless], "%v, %s is down, and no alert fires", r.fault, lost.ID)
+		lost.Start()
+	}
 }
 
 // checkLeadersStay requires that no group returns to a node while that has the fault.

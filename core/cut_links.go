@@ -15,10 +15,6 @@ import (
 // This file connects the probes and the reports of core/internal/liveness to packets. A stalled link is treated as a
 // cut one. The nodes at both ends of a cut link have a handicap, so their groups move to nodes that all can reach.
 
-// stalledSign describes a peer whose probes fail.
-const stalledSign = "its heartbeats arrive, but larger packets or other connections get no response; " +
-	"check the MTU and the firewalls between the nodes"
-
 var probePadding = make([]byte, liveness.ProbeBytes)
 
 // checksLinks reports whether all nodes know probes and reports.

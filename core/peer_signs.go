@@ -25,6 +25,13 @@ type peerSign struct {
 	splitUntil  model.Mono // it has lately said that this node is lost, and is itself lost to this node
 }
 
+// The signs of peers that are heard, but cannot be used.
+const (
+	stalledSign = "its heartbeats arrive, but larger packets or other connections get no response; " +
+		"check the MTU and the firewalls between the nodes"
+	oneWaySign = "its packets arrive, but it receives none; check its address and the firewalls in front of it"
+)
+
 // secondRecoverySign describes a peer that has recovered the cluster without this node, while this node has done the
 // same without it.
 const secondRecoverySign = "it has made a recovery of its own, so TWO CLUSTERS ACCEPT PUBLISHES at the same offsets; " +

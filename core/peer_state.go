@@ -40,9 +40,20 @@ func (ps *peerSet) isLate(n model.NodeID) bool {
 	return p != nil && p.liveness.Late(ps.now.Mono, ps.heartbeats.timing())
 }
 
-// reachable reports whether a peer was heard recently, even if its connection has broken since, and is not stalled.
+// reachable reports whether a peer was heard recently, even if its connection has broken since, and can be used.
 func (ps *peerSet) reachable(p *peer) bool {
-	return p.liveness.HeardWithin(ps.now.Mono, reachableFor) && !p.liveness.IsStalled()
+	return p.liveness.HeardWithin(ps.now.Mono, reachableFor) && ps.whyUnusable(p) == ""
+}
+
+// whyUnusable returns a sign of life for a peer whose packets arrive in vain, and otherwise "".
+func (ps *peerSet) whyUnusable(p *peer) string {
+	switch {
+	case p.liveness.IsStalled():
+		return stalledSign
+	case p.cluster != 0 && p.liveness.UnconfirmedFor(ps.now.Mono) >= reachableFor: // only members confirm
+		return oneWaySign
+	}
+	return ""
 }
 
 // isUp reports whether a peer is reachable and connected. p may be nil.
@@ -107,7 +118,7 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	} else if heard == 0 {
 		return false, false
 	}
-	isConnected := !peer.isClosed() && !peer.liveness.IsStalled()
+	isConnected := !peer.isClosed() && s.peers.whyUnusable(peer) == ""
 	return isConnected && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
 }
 

@@ -506,6 +506,7 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	p.tells = [lanes]link.Notices{}
 	p.link.statusAt, p.room = 0, 0
 	s.heartbeats.update(p, (*liveness.Peer).Restart)
+	p.cut.Restart()
 	p.link.delay = link.Delay{}
 	p.link.sender = pieces.Sender{}
 	p.link.receiver = pieces.Receiver{}

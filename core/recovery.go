@@ -61,9 +61,7 @@ func (h gateHost) Contact(n model.NodeID) call.Contact {
 		c.Sign = "a node of that name runs in another cluster"
 	case isHeard && p.inc.Disk != 0:
 		c.Disk, c.Empty = p.inc.Disk, p.empty
-		if p.liveness.IsStalled() {
-			c.Sign = stalledSign
-		}
+		c.Sign = s.peers.whyUnusable(p)
 	default:
 		c.Sign = s.peers.signOfLife(p)
 	}

@@ -26,8 +26,10 @@ const (
 	reportLifetime = 5 * reportInterval / 2
 	// cutAfter exceeds the time in which all nodes notice that a peer has failed, or that it has returned.
 	cutAfter = 3 * time.Second
-	// maxEvidence is how long a link that was cut has to work before it counts as repaired.
-	maxEvidence = 5 * time.Second
+	// A link stays cut while it fails for more than one part in workingWeight+1, and until it has worked for
+	// workingWeight times maxEvidence.
+	workingWeight = 3
+	maxEvidence   = 4 * time.Second
 )
 
 // Report is what a node knows of its own links. Both lists are sorted.
@@ -80,9 +82,16 @@ func (l *Link) Observe(interval time.Duration, onlyOthersReach bool) {
 	if onlyOthersReach {
 		l.evidence = min(l.evidence+interval, maxEvidence)
 	} else {
-		l.evidence = max(l.evidence-interval, 0)
+		l.evidence = max(l.evidence-interval/workingWeight, 0)
 	}
 	l.isCut = l.evidence >= cutAfter || (l.isCut && l.evidence > 0)
+}
+
+// Restart takes a new process of the peer. Nodes connect to it at different times, which must not add up to a cut.
+func (l *Link) Restart() {
+	if !l.isCut {
+		l.evidence = 0
+	}
 }
 
 // IsDisputed reports whether the link is cut, or may soon be.

@@ -99,6 +99,14 @@ func (p *Peer) HeardWithin(now model.Mono, d time.Duration) bool {
 	return p.everHeard && now.Sub(p.heardAt) < d
 }
 
+// UnconfirmedFor returns for how long a peer that is not Live has owed a confirmation.
+func (p *Peer) UnconfirmedFor(now model.Mono) time.Duration {
+	if p.state == Live || p.confirmBy == 0 {
+		return 0
+	}
+	return max(0, now.Sub(p.confirmBy))
+}
+
 // Handled returns a time on this node's clock. The peer's event loop has reached the packets that were sent by then.
 func (p *Peer) Handled() model.Mono { return p.handled }
 

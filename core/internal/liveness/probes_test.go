@@ -92,7 +92,7 @@ func TestSlowDataCausesFewProbesAndNoStall(t *testing.T) {
 	}
 }
 
-func TestALinkIsCutWhileItMostlyFails(t *testing.T) {
+func TestALinkIsCutWhileItOftenFails(t *testing.T) {
 	var l Link
 	observe := func(d time.Duration, fails, wantCut bool) {
 		t.Helper()
@@ -103,14 +103,19 @@ func TestALinkIsCutWhileItMostlyFails(t *testing.T) {
 			t.Fatalf("after %v with fails=%t, the link is cut: %t", d, fails, l.IsCut())
 		}
 	}
+	for range 10 {
+		observe(2*time.Second, true, false)
+		l.Restart()
+	}
 	observe(2*time.Second, true, false)
-	observe(2*time.Second, false, false)
+	observe(7*time.Second, false, false)
 	observe(4*time.Second, true, true)
 	for range 10 {
-		observe(2*time.Second, false, true)
-		observe(4*time.Second, true, true)
+		observe(4*time.Second, false, true)
+		observe(2*time.Second, true, true)
+		l.Restart()
 	}
-	observe(6*time.Second, false, false)
+	observe(13*time.Second, false, false)
 }
 
 func TestReportsAreFrequentOnlyWhileNodesDisagree(t *testing.T) {

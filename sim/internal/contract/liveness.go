@@ -247,6 +247,11 @@ func (r livenessRun) hearNothing(n *world.Node) {
 		r.require(other == n || slices.ContainsFunc(other.Host.Shard().Health().Peers, isOneWay),
 			"%s does not notice that %s hears nothing", other.ID, n.ID)
 	}
+	observer := r.Nodes[(n.Index+1)%len(r.Nodes)]
+	r.within(6*time.Second, "the status names a node that hears nothing", func() bool {
+		status := r.await(r.send(observer, &call.GetCluster{})).result.(*call.GetClusterResult).Nodes[n.Index]
+		return !status.Reachable && status.SignOfLife != ""
+	})
 	release()
 }
 

@@ -227,6 +227,8 @@ func groupDescriptionFields() tagged.Fields[any] {
 		tagged.Value(4, consumerProtocol, compat.V6, groupType, wire.Uint[GroupType]),
 		tagged.Value(5, consumerProtocol, compat.V6, assignmentEpoch, wire.Int[int32]),
 		tagged.List(6, consumerProtocol, compat.V6, consumers, codeConsumerDetails),
+		tagged.Each(7, judgingOutcomes, compat.V7, from(func(d *GroupDescription) []OffsetProgress { return d.Progress }),
+			func(p *OffsetProgress) *Advance { return &p.Long }, codeAdvance),
 		groupLossesField())
 }
 

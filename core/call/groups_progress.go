@@ -8,7 +8,7 @@ import (
 )
 
 // This file has the facts from which internal/diagnosis judges a consumer group. A coordinator reports them from
-// cluster version 6 on. No duration reaches back beyond the election of its leader.
+// cluster version 6 on. A new leader knows only when the whole group last changed.
 
 // GroupHealth describes a whole consumer group.
 type GroupHealth struct {
@@ -29,10 +29,11 @@ type CommitProgress struct {
 	UnattendedFor time.Duration
 	// SelfAssigned means that the last commit was not a member's.
 	SelfAssigned bool
-	// The offset has advanced by Advanced during Window, which starts and ends with a commit. It ends UnchangedFor ago.
-	// Window is 0 until the leader has measured long enough.
+	// The offset has advanced by Advanced during Window, which starts with a commit of the partition's consumer, in any
+	// of its partitions, and ends with its last one. Window is 0 until the leader has measured long enough.
 	Window   time.Duration
 	Advanced uint64
+	Long     Advance // it ends with Window, and needs cluster version 7
 }
 
 // OffsetProgress is the CommitProgress of one of GroupDescription.Offsets or, from cluster version 7 on, of another
@@ -49,7 +50,7 @@ type GroupBacklog struct {
 	// Start is set with OldestTime if there is no committed offset. It is the first message that the group is expected
 	// to commit.
 	Start model.Offset
-	// Published is the number of messages per CommitProgress.Window, over the PublishWindow before the last commit.
+	// Published is the number of messages per CommitProgress.Window, over the PublishWindow before its end.
 	Published      uint64
 	PublishedKnown bool
 }

@@ -60,6 +60,16 @@ type PartitionProgress struct {
 	// FailsAlone says that PartitionHealth.Failed keeps failing on a consumer on which other messages succeed,
 	// and that no other message keeps failing.
 	FailsAlone bool
+	Long       Advance // up to now
+}
+
+// LongWindow is the least time that an Advance covers. It shows a small deficit that the usual window hides.
+const LongWindow = 90 * time.Second
+
+// Advance counts the offsets that were handled during a window. It is zero until the leader has measured long enough.
+type Advance struct {
+	Window time.Duration
+	Count  uint64
 }
 
 // PublishWindow returns the time over which the rate of publishes is measured, for a backlog of some age. It grows with
@@ -95,4 +105,10 @@ func codePartitionProgress(c *wire.Codec, v *PartitionProgress) {
 	c.Duration(&v.StoppedFor)
 	c.Duration(&v.RetriedFor)
 	c.Bool(&v.FailsAlone)
+	codeAdvance(c, &v.Long)
+}
+
+func codeAdvance(c *wire.Codec, v *Advance) {
+	c.Duration(&v.Window)
+	wire.Uint(c, &v.Count)
 }

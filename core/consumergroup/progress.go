@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -41,8 +42,9 @@ type partitionID struct {
 
 func idOf(o *call.GroupOffset) partitionID { return partitionID{o.TopicID, o.Partition} }
 
-// commitSample is a commit that advanced an offset. A sample at any other time would make a rate depend on how often
-// the consumer commits. The zero value is none.
+// commitSample is a partition's offset at a commit that advanced any partition of its consumer. At any other time, a
+// rate would depend on how often the consumer commits. With only the partition's own commits, it would depend on the
+// order in which the consumer works through its partitions. The zero value is none.
 type commitSample struct {
 	at     model.Mono
 	offset int64
@@ -51,7 +53,8 @@ type commitSample struct {
 type partitionProgress struct {
 	offset                 int64
 	changedAt, attendedAt  model.Mono
-	older, newer           commitSample // at least minWindow apart
+	samples                [call.LongWindow/minWindow + 1]commitSample // the newest first, at least minWindow apart
+	member                 string                                      // empty unless it is assigned
 	assigned, selfAssigned bool
 	hasReturned            bool // a consumer has come back since the last commit
 }
@@ -68,12 +71,13 @@ func (p *partitionProgress) attend(now model.Mono, absence time.Duration) {
 
 func (p *partitionProgress) restart(now model.Mono) {
 	p.changedAt = now
-	p.older, p.newer = commitSample{}, commitSample{}
+	clear(p.samples[:])
 }
 
-func (p *partitionProgress) commit(now model.Mono, offset int64) {
+// commit reports whether the offset has changed.
+func (p *partitionProgress) commit(now model.Mono, offset int64) bool {
 	if offset == p.offset {
-		return
+		return false
 	}
 	if offset < p.offset || p.offset < 0 {
 		p.restart(now)
@@ -81,9 +85,30 @@ func (p *partitionProgress) commit(now model.Mono, offset int64) {
 	p.offset = offset
 	p.changedAt = now
 	p.hasReturned = false
-	if p.newer.at == 0 || now.Sub(p.newer.at) >= minWindow {
-		p.older = p.newer
-		p.newer = commitSample{now, offset}
+	return true
+}
+
+func (p *partitionProgress) needsSample(now model.Mono) bool {
+	return p.samples[0].at == 0 || now.Sub(p.samples[0].at) >= minWindow
+}
+
+// advance measures from the newest sample that is at least a window older than end.
+func (p *partitionProgress) advance(end model.Mono, window time.Duration) call.Advance {
+	for _, s := range p.samples {
+		if s.at != 0 && end.Sub(s.at) >= window {
+			return call.Advance{Window: end.Sub(s.at), Count: uint64(p.offset - s.offset)}
+		}
+	}
+	return call.Advance{}
+}
+
+// sample follows a member's commit. The consumers that assign their own partitions count as one, without a name.
+func (p *progress) sample(now model.Mono, member string) {
+	for _, record := range p.partitions { // order: the records are independent
+		if record.member == member && record.needsSample(now) {
+			copy(record.samples[1:], record.samples[:])
+			record.samples[0] = commitSample{now, record.offset}
+		}
 	}
 }
 
@@ -139,7 +164,7 @@ func (g *consumerGroup) observe(h group.Host) {
 		return
 	}
 	described := &call.GroupDescription{GroupSummary: g.GroupSummary, Members: g.describeMembers()}
-	EachAssigned(described, func(_, name string, partition model.Partition) {
+	EachAssigned(described, func(member, name string, partition model.Partition) {
 		topic, exists := h.Catalog().Topic(name)
 		if !exists || int(partition) >= len(topic.Partitions) {
 			return
@@ -153,6 +178,7 @@ func (g *consumerGroup) observe(h group.Host) {
 		}
 		record.attend(now, memberAbsence)
 		record.assigned = true
+		record.member = member
 	})
 	g.forgetUnusedTopics()
 }
@@ -161,6 +187,7 @@ func releaseAll(records map[partitionID]*partitionProgress, now model.Mono) {
 	for _, record := range records { // order: the records are independent
 		if record.assigned {
 			record.assigned = false
+			record.member = ""
 			record.attendedAt = now
 		}
 	}
@@ -175,6 +202,7 @@ func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
 		g.forgetDeletedOffsets()
 		return
 	}
+	needsSample := false
 	for i := range req.Offsets {
 		id := idOf(&req.Offsets[i])
 		stored := g.storedOffset(id)
@@ -185,9 +213,16 @@ func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
 		if isNew {
 			record.restart(now)
 			record.assigned = g.hasAssignments() // only members can commit then
+			if record.assigned {
+				record.member = req.Member
+			}
 		}
 		record.attend(now, selfAssignedAbsence)
-		record.commit(now, stored.Offset)
+		hasChanged := record.commit(now, stored.Offset)
+		needsSample = needsSample || (hasChanged && record.needsSample(now))
+	}
+	if needsSample {
+		g.progress.sample(now, req.Member)
 	}
 }
 
@@ -211,6 +246,10 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 		d.Health.RebalancingFor = now.Sub(g.progress.rebalanceStart)
 		d.Health.Awaited = g.awaited()
 	}
+	lastCommits := map[string]model.Mono{}         // by member
+	for _, record := range g.progress.partitions { // order: a maximum
+		lastCommits[record.member] = max(lastCommits[record.member], record.changedAt)
+	}
 	d.Progress = make([]call.OffsetProgress, len(g.offsets))
 	for i := range g.offsets {
 		o := &g.offsets[i]
@@ -219,9 +258,10 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 		if !record.assigned {
 			facts.UnattendedFor = now.Sub(record.attendedAt)
 		}
-		if record.older.at != 0 {
-			facts.Window = record.changedAt.Sub(record.older.at)
-			facts.Advanced = uint64(record.offset - record.older.offset)
+		short := record.advance(lastCommits[record.member], minWindow)
+		facts.Window, facts.Advanced = short.Window, short.Count
+		if compat.Active(h.Catalog()) >= compat.V7 {
+			facts.Long = record.advance(lastCommits[record.member], call.LongWindow)
 		}
 		d.Progress[i] = call.OffsetProgress{TopicID: o.TopicID, Partition: o.Partition, CommitProgress: facts}
 	}

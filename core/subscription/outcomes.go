@@ -121,6 +121,7 @@ func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.Fa
 	var out call.PartitionProgress
 	stoppedFor, hasAdvanced := s.ls.health.StoppedFor(now, p)
 	out.StoppedFor = stoppedFor
+	out.Long = s.ls.health.Long(now, p)
 	if report := part.notes.find(failed.Offset).report; failed.Present && report != nil {
 		out.FailsAlone = report.failsAlone
 	}

@@ -88,12 +88,6 @@ func SpareMembers(d *call.GroupDescription) map[string]bool {
 	return spare
 }
 
-// WasBehindAtCommit reports whether a partition had old messages left at its last commit. Their age now would also
-// count the time between two commits.
-func WasBehindAtCommit(d *call.GroupDescription, p *call.GroupPartition) bool {
-	return group{d}.age(p)-p.Progress.UnchangedFor >= BehindAfter
-}
-
 // group is a consumer group under diagnosis.
 type group struct{ *call.GroupDescription }
 
@@ -248,7 +242,7 @@ func (g group) membersCatchingUp() map[string]bool {
 	members := map[string]bool{}
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		if p.Member != "" && p.Progress.UnchangedFor < AlarmAfter && WasBehindAtCommit(g.GroupDescription, p) {
+		if p.Member != "" && p.Progress.UnchangedFor < AlarmAfter && g.wasBehindAtCommit(p) {
 			members[p.Member] = true
 		}
 	}
@@ -323,31 +317,6 @@ func (g group) noConsumer() *Diagnosis {
 	return d
 }
 
-// trend describes the partitions that were behind at their last commit.
-func (g group) trend() backlogTrend {
-	age := func(p *call.GroupPartition) time.Duration {
-		if p.Offset < 0 || g.isAbandoned(p) || !WasBehindAtCommit(g.GroupDescription, p) {
-			return 0
-		}
-		return g.age(p)
-	}
-	oldest, count := g.worst(BehindAfter, age)
-	if count == 0 {
-		return backlogTrend{}
-	}
-	var measured []*call.GroupPartition
-	for i := range g.Partitions {
-		p := &g.Partitions[i]
-		// A window that begins before the backlog would take the burst that made it for a steady rate.
-		isWithinBacklog := age(p) >= p.Progress.Window+p.Progress.UnchangedFor
-		if age(p) > 0 && isWithinBacklog && p.Backlog.PublishedKnown {
-			measured = append(measured, p)
-		}
-	}
-	flow := commitFlow(measured)
-	return backlogTrend{partitions: count, age: age(oldest), all: flow, steady: flow, undelivered: flow.Backlog}
-}
-
 func (g group) behind() *Diagnosis {
 	t := g.trend()
 	if t.partitions == 0 {
@@ -377,22 +346,6 @@ func (g group) fallingBehind() *Diagnosis {
 		d.Advice = "Each partition has its own consumer already: add partitions, or speed up the handler."
 	}
 	return d
-}
-
-// commitFlow adds up partitions, each of which has its own window. Their counts are scaled to the longest.
-func commitFlow(partitions []*call.GroupPartition) Flow {
-	var flow Flow
-	for _, p := range partitions {
-		flow.Window = max(flow.Window, p.Progress.Window)
-	}
-	for _, p := range partitions {
-		scale := flow.Window.Seconds() / p.Progress.Window.Seconds()
-		committed := p.Gaps.Count(p.LagStart()-model.Offset(p.Progress.Advanced), p.LagStart())
-		flow.Acked += uint64(float64(committed) * scale)
-		flow.Published += uint64(float64(p.Backlog.Published) * scale)
-		flow.Backlog += Waiting(p)
-	}
-	return flow
 }
 
 // unmeasured finds a partition that may have a problem which its commits do not show.

@@ -23,10 +23,19 @@ type Flow struct {
 	Window           time.Duration
 	Acked, Published uint64
 	Backlog          uint64
+	// LongGrowth is that of the backlog during the long window, in the partitions that were behind throughout.
+	LongGrowth float64
 }
 
-// IsGrowing reports whether the backlog has grown by more than chance.
-func (f Flow) IsGrowing() bool { return f.Published >= f.Acked+minMessages }
+// IsGrowing reports whether the backlog has grown by more than chance, and still grows.
+func (f Flow) IsGrowing() bool {
+	return f.Published > f.Acked && max(float64(f.Published-f.Acked), f.LongGrowth) >= minMessages
+}
+
+// growth returns how many more messages were published than handled.
+func growth(handled call.Advance, published uint64, per time.Duration) float64 {
+	return float64(published)*handled.Window.Seconds()/per.Seconds() - float64(handled.Count)
+}
 
 // Rates returns the rates of a flow whose Window is not 0.
 func (f Flow) Rates() *Rates {
@@ -79,16 +88,17 @@ func (s *subject) trend() backlogTrend {
 	if count == 0 || s.isUnattended() || s.isWaitingToPush() {
 		return backlogTrend{}
 	}
-	t := backlogTrend{partitions: count, age: age(oldest), all: Flow{Window: s.health.Window}}
+	empty := Flow{Window: s.health.Window}
+	t := backlogTrend{partitions: count, age: age(oldest), all: empty, steady: empty}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		if !p.PublishedKnown || s.isDeferred(p) {
 			continue
 		}
-		t.all.add(p)
+		t.all.add(p, s.age(p))
 		t.returned += p.Health.Returned
 		if !s.isHeldUp(p) {
-			t.steady.add(p)
+			t.steady.add(p, s.age(p))
 		}
 		t.undelivered += backlogOf(p) - min(backlogOf(p), p.Leased)
 	}
@@ -156,7 +166,7 @@ func (s *subject) behind() *Diagnosis {
 	return d
 }
 
-func (f *Flow) add(p *call.SubscriptionPartition) {
+func (f *Flow) add(p *call.SubscriptionPartition, age time.Duration) {
 	f.Acked += p.Health.Completed
 	published := p.Published
 	if p.Health.Deferred {
@@ -164,6 +174,9 @@ func (f *Flow) add(p *call.SubscriptionPartition) {
 	}
 	f.Published += published
 	f.Backlog += backlogOf(p)
+	if age >= p.Progress.Long.Window {
+		f.LongGrowth += growth(p.Progress.Long, published, f.Window)
+	}
 }
 
 // isDeferred reports whether a partition is behind only because its consumer has asked for delays.

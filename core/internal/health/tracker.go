@@ -14,6 +14,7 @@ const (
 	// Rates cover the samples, so 30 to 40 seconds.
 	sampleInterval = 10 * time.Second
 	samples        = 4
+	longSamples    = int(call.LongWindow/sampleInterval) + 1
 
 	// PoisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
 	PoisonAfter = 5 * time.Second
@@ -57,7 +58,7 @@ type partition struct {
 	advancedAt  model.Mono // the last success or move of the cursor, plus the pauses since
 	hasAdvanced bool       // otherwise advancedAt is the start of the measurement
 	succeededTo model.Offset
-	history     [samples]Counts // the oldest first
+	history     [longSamples]Counts // the oldest first
 }
 
 // holder is the progress of a session that holds a partition's first lease.
@@ -169,13 +170,13 @@ func (t *Tracker) sample(now model.Mono) {
 		due = int(now.Sub(t.sampledAt) / sampleInterval)
 		t.sampledAt = t.sampledAt.Add(time.Duration(due) * sampleInterval)
 	}
-	for range min(due, samples) {
+	for range min(due, longSamples) {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			copy(p.history[:], p.history[1:])
-			p.history[samples-1] = p.Counts
+			p.history[longSamples-1] = p.Counts
 		}
-		t.sampled = min(t.sampled+1, samples)
+		t.sampled = min(t.sampled+1, longSamples)
 	}
 }
 
@@ -326,6 +327,16 @@ func (t *Tracker) Window(now model.Mono) time.Duration {
 	return now.Sub(t.sampledAt) + (samples-1)*sampleInterval
 }
 
+// Long returns what a partition has completed during the long window.
+func (t *Tracker) Long(now model.Mono, n model.Partition) call.Advance {
+	if t.sampled < longSamples {
+		return call.Advance{}
+	}
+	p := &t.partitions[n]
+	return call.Advance{Window: now.Sub(t.sampledAt) + call.LongWindow,
+		Count: p.Completed - min(p.Completed, p.history[0].Completed)}
+}
+
 // First returns a partition's first lease, as last observed.
 func (t *Tracker) First(p model.Partition) Lease {
 	if int(p) >= len(t.partitions) {
@@ -339,9 +350,10 @@ func (t *Tracker) Describe(now model.Mono, n model.Partition) call.PartitionHeal
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
 	out.Unblocked = p.unblockedAt != 0 && now < p.unblockedAt.Add(unblockedFor)
-	if t.sampled == samples {
-		out.Completed = p.Completed - min(p.Completed, p.history[0].Completed)
-		out.Returned = p.Returned - p.history[0].Returned
+	if t.sampled >= samples {
+		before := p.history[longSamples-samples]
+		out.Completed = p.Completed - min(p.Completed, before.Completed)
+		out.Returned = p.Returned - before.Returned
 	}
 	if p.First.Holder == 0 {
 		return out

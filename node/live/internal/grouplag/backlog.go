@@ -33,7 +33,7 @@ func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription
 	defer uncommitted.Wait()
 
 	ages := lookups{}
-	eachLagging(groups, func(_ *call.GroupDescription, p *call.GroupPartition) {
+	eachLagging(groups, func(p *call.GroupPartition) {
 		// The time at an offset in a gap would be that of the recovery.
 		first := call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: p.Gaps.Skip(max(p.LogStart, p.LagStart()))}
 		ages.add(p, first, func(l *call.Located) { p.Backlog.OldestTime = l.OldestTime })
@@ -41,23 +41,24 @@ func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription
 	ages.run(ctx, submit)
 
 	windows := lookups{}
-	eachLagging(groups, func(g *call.GroupDescription, p *call.GroupPartition) {
-		if p.Progress.Window == 0 || !diagnosis.WasBehindAtCommit(g, p) {
-			return
+	for _, g := range groups {
+		for p, period := range diagnosis.PublishPeriods(g) {
+			countPublished(windows, p, period)
 		}
-		end := g.Health.Now - model.Wall(p.Progress.UnchangedFor)
-		window := call.PublishWindow(p.Progress.Window, time.Duration(end-p.Backlog.OldestTime))
-		var from *call.Located
-		windows.add(p, atTime(end-model.Wall(window)), func(l *call.Located) { from = l })
-		windows.add(p, atTime(end), func(to *call.Located) {
-			if from != nil {
-				count := float64(p.Gaps.Count(from.Offset, to.Offset))
-				p.Backlog.Published = uint64(math.Round(count * p.Progress.Window.Seconds() / window.Seconds()))
-				p.Backlog.PublishedKnown = true
-			}
-		})
-	})
+	}
 	windows.run(ctx, submit)
+}
+
+func countPublished(l lookups, p *call.GroupPartition, period diagnosis.Period) {
+	var from *call.Located
+	l.add(p, atTime(period.End-model.Wall(period.Length)), func(found *call.Located) { from = found })
+	l.add(p, atTime(period.End), func(to *call.Located) {
+		if from != nil {
+			count := float64(p.Gaps.Count(from.Offset, to.Offset))
+			p.Backlog.Published = uint64(math.Round(count * p.Progress.Window.Seconds() / period.Length.Seconds()))
+			p.Backlog.PublishedKnown = true
+		}
+	})
 }
 
 // measureUncommitted changes only partitions without an offset.
@@ -86,7 +87,7 @@ func measureUncommitted(ctx context.Context, submit Submit, groups []*call.Group
 	starts.run(ctx, submit)
 }
 
-func eachLagging(groups []*call.GroupDescription, f func(*call.GroupDescription, *call.GroupPartition)) {
+func eachLagging(groups []*call.GroupDescription, f func(*call.GroupPartition)) {
 	for _, g := range groups {
 		for i := range g.Partitions {
 			p := &g.Partitions[i]
@@ -94,7 +95,7 @@ func eachLagging(groups []*call.GroupDescription, f func(*call.GroupDescription,
 				continue // measureUncommitted may be changing it
 			}
 			if lag, _ := p.Lag(); lag > 0 && g.Health.Known() {
-				f(g, p)
+				f(p)
 			}
 		}
 	}

@@ -460,14 +460,15 @@ func (x *GetRedriveStateResponse) GetBacklog() *DeadLetterBacklog {
 	return nil
 }
 
-// DeadLetterBacklog describes the dead letters that need an operator. A subscription of the
-// dead-letter topic that has no filter is responsible for the letters from its start on. It
-// reports its own backlog and losses, so those letters are left out here.
+// DeadLetterBacklog describes the dead letters that need an operator. Reading a letter does not
+// end its wait. Only a push or Pub/Sub subscription of the dead-letter topic that has no filter is
+// responsible for the letters from its start on. It reports its own backlog and losses, so those
+// letters are left out here.
 type DeadLetterBacklog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The letters that were neither redriven nor dismissed.
 	Waiting uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// waiting and lost are upper bounds: the topic is compacted, a subscription with a filter
+	// waiting and lost are upper bounds: the topic is compacted, a subscription of it
 	// may have handled letters, or, in GetSubscription, other subscriptions share the topic.
 	AtMost bool `protobuf:"varint,2,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
 	// Reaches 1 when retention, by time or size, deletes the oldest waiting letter. This and the

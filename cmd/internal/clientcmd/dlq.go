@@ -47,7 +47,7 @@ type dlqCommands struct {
 type dlqListCmd struct {
 	Flags
 	Topic string `arg:"" help:"Dead-letter topic."`
-	Max   int    `help:"Maximum number of messages to list." default:"1000" least:"1"`
+	Max   int    `help:"Maximum number of messages to list; passed ones are left out first." default:"1000" least:"1"`
 }
 
 // run lists dead letters, partition by partition.
@@ -63,12 +63,22 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	if err != nil {
 		return err
 	}
+	// An older node has no totals, and its letters are listed in their order.
+	totals, _ := cl.GetRedriveState(ctx, &tapedeckv1.GetRedriveStateRequest{Topic: c.Topic})
+	// Passed letters are the older ones, and must leave room for those that wait.
+	roomForPassed := c.Max - int(min(uint64(c.Max), totals.GetWaiting()))
 	var rows [][]any
 	var letters []*client.Message // whose state is not known yet
 	show := func() error {
 		passed, err := c.passed(ctx, cl, letters)
-		for i := 0; i < len(letters) && err == nil; i++ {
+		for i := 0; i < len(letters) && len(rows) < c.Max && err == nil; i++ {
 			m := letters[i]
+			if passed[i] {
+				roomForPassed--
+			}
+			if passed[i] && roomForPassed < 0 {
+				continue
+			}
 			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterSubscription],
 				m.Attributes[letterAttempts], state(m, passed[i]), readable(m.Key), m.Attributes[letterReason],
 				errtext.Shorten(m.Attributes[letterError], listedErrorBytes)})
@@ -79,14 +89,23 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 		letters = nil
 		return err
 	}
+	errFull := errors.New("the list is full")
+	read, isCut := 0, false
 	for _, part := range t.GetPartitions() {
-		left := c.Max - len(rows) - len(letters)
-		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), left, func(m *client.Message) error {
-			if letters = append(letters, m); len(letters) == 250 {
-				return show()
-			}
-			return nil
-		})
+		err := eachLetter(ctx, cl, c.Topic, part.GetPartition(), part.GetLogStart(), math.MaxInt,
+			func(m *client.Message) error {
+				if len(rows) == c.Max {
+					return errFull
+				}
+				read++
+				if letters = append(letters, m); len(letters) == 250 {
+					return show()
+				}
+				return nil
+			})
+		if isCut = errors.Is(err, errFull); isCut {
+			break
+		}
 		if err != nil {
 			return err
 		}
@@ -94,11 +113,31 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	if err := show(); err != nil {
 		return err
 	}
+	defer c.explain(p.std, t, totals, isCut || read > len(rows))
 	defer warnOfLostLetters(ctx, cl, p.std, c.Topic) // below the table
 	if p.json {
 		return nil
 	}
 	return p.table("PARTITION OFFSET FROM SUBSCRIPTION ATTEMPTS REDRIVE KEY REASON ERROR", rows)
+}
+
+// explain says what the list leaves out, and which of its waiting letters the counts leave out.
+func (c *dlqListCmd) explain(std *cli.Stdio, t *tapedeckv1.GetTopicResponse, totals *tapedeckv1.GetRedriveStateResponse,
+	isCut bool) {
+	if isCut && totals.GetWaiting() > uint64(c.Max) {
+		std.Notef("the list has only %d of %d waiting letters; raise --max to see more", c.Max, totals.GetWaiting())
+	} else if isCut {
+		std.Notef("the list is limited to %s; raise --max to see more", cli.Count(c.Max, "letter"))
+	}
+	backlog := totals.GetBacklog()
+	switch {
+	case backlog == nil:
+	case len(t.GetDeadLetterSources()) == 0:
+		warnOfUncountedLetters(std, c.Topic, totals.GetWaiting())
+	case backlog.GetConsumer() != "" && totals.GetWaiting() > backlog.GetWaiting():
+		std.Notef("the counts and alerts leave %s to %s, which reports those that it has not acknowledged",
+			cli.Count(totals.GetWaiting()-backlog.GetWaiting(), "waiting letter"), backlog.GetConsumer())
+	}
 }
 
 // letterLine is a dead letter in JSON.

@@ -3,6 +3,7 @@ package clientcmd
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -63,4 +64,28 @@ func warnOfLostLetters(ctx context.Context, cl *client.Client, std *cli.Stdio, t
 		warn(std, []string{expiryText(b)})
 	}
 	return b.GetLost()
+}
+
+func warnOfUncountedLetters(std *cli.Stdio, topic string, waiting uint64) {
+	if waiting > 0 {
+		warn(std, []string{fmt.Sprintf("%s has %s, but is no subscription's dead-letter topic, so retention deletes them "+
+			"without an alert; see tapedeck dlq list %[1]s", topic, cli.Count(waiting, "waiting dead letter"))})
+	}
+}
+
+// watchLetters precedes a change of a topic or of one of its subscriptions, which ref names. The result follows the
+// change, and warns if waiting letters are no longer counted. Both ignore errors, which the change reports by itself.
+func watchLetters(ctx context.Context, cl *client.Client, std *cli.Stdio, ref string) (warnIfUncounted func()) {
+	source, _, _ := strings.Cut(ref, "/")
+	topics := deadLetterTopicsOf(ctx, cl, source)
+	return func() {
+		for _, topic := range topics {
+			t, err := cl.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: topic})
+			if err != nil || len(t.GetDeadLetterSources()) > 0 {
+				continue
+			}
+			state, _ := cl.GetRedriveState(ctx, &tapedeckv1.GetRedriveStateRequest{Topic: topic})
+			warnOfUncountedLetters(std, topic, state.GetWaiting())
+		}
+	}
 }

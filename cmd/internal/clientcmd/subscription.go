@@ -322,6 +322,9 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 	return c.apply(p.std, p, "subscription "+c.Ref,
 		func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
 		func() (proto.Message, error) {
+			if req.DeadLetterTopic != nil {
+				defer watchLetters(ctx, cl, p.std, c.Ref)()
+			}
 			resp, err := cl.UpdateSubscription(ctx, req)
 			if err == nil {
 				warn(p.std, resp.GetWarnings())
@@ -356,6 +359,7 @@ type subscriptionDeleteCmd struct {
 
 // run deletes the subscription.
 func (c *subscriptionDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	defer watchLetters(ctx, cl, p.std, c.Ref)()
 	if err := cl.DeleteSubscription(ctx, c.Ref); err != nil {
 		return err
 	}

@@ -274,6 +274,9 @@ type topicDeleteCmd struct {
 
 // run deletes the topic.
 func (c *topicDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if c.Force {
+		defer watchLetters(ctx, cl, p.std, c.Name)()
+	}
 	resp, err := cl.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: c.Name, Force: c.Force})
 	if err != nil {
 		return err

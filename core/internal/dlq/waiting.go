@@ -4,7 +4,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -18,7 +17,7 @@ func WaitingEnd(c model.Catalog, t *model.Topic, p model.Partition) model.Offset
 	}
 	end := model.Offset(math.MaxUint64)
 	for _, s := range model.SubscriptionsOf(c, t) {
-		if !receivesAll(s) {
+		if !isResponsible(s) {
 			continue
 		}
 		if int(p) >= len(s.StartsAt) {
@@ -33,7 +32,7 @@ func WaitingEnd(c model.Catalog, t *model.Topic, p model.Partition) model.Offset
 // whether the topic has a subscription that is not responsible, but may have handled some of them.
 func consumer(c model.Catalog, t *model.Topic) (ref string, hasOthers bool) {
 	for _, s := range model.SubscriptionsOf(c, t) {
-		if !receivesAll(s) {
+		if !isResponsible(s) {
 			hasOthers = hasOthers || !isSnapshot(s)
 		} else if ref == "" {
 			ref = s.Ref()
@@ -42,10 +41,11 @@ func consumer(c model.Catalog, t *model.Topic) (ref string, hasOthers bool) {
 	return ref, hasOthers
 }
 
-// receivesAll is false with a filter, because the letters that it rejects would be deleted without a report. It is
-// also false for the subscriptions that only hold a position, which the alerts ignore.
-func receivesAll(s *model.Subscription) bool {
-	return s.Settings.Filter == "" && s.Name != call.RedriveSubscription && !isSnapshot(s)
+// isResponsible is true only for consumers that cannot dismiss letters. Any other subscription may just be an operator's
+// look at the topic. It is false with a filter, because the letters that it rejects would be deleted without a report.
+func isResponsible(s *model.Subscription) bool {
+	cannotDismiss := s.Alias != "" || s.Settings.Push.URL != ""
+	return cannotDismiss && s.Settings.Filter == "" && !isSnapshot(s)
 }
 
 // isSnapshot reports whether a subscription stores a snapshot of the Pub/Sub API.

@@ -23,7 +23,7 @@ type letterLedger struct {
 	member     *member
 	payloads   []string              // by offset in the dead-letter topic
 	excused    map[model.Offset]bool // dismissed, or deleted on purpose
-	consumedAt model.Offset          // where a subscription of the dead-letter topic starts
+	consumedAt model.Offset          // where a responsible subscription of the dead-letter topic starts
 }
 
 // lostLetters lets dead letters expire between redrives, dismissals, deletions of records and restarts. The topic must
@@ -133,7 +133,7 @@ func (l *letterLedger) excuseBelow(end model.Offset, q call.Client) {
 	})
 }
 
-// subscribe adds a subscription to the dead-letter topic. Only one without a filter is responsible for letters.
+// subscribe adds a subscription to the dead-letter topic. Only one for Pub/Sub without a filter is responsible.
 func (l *letterLedger) subscribe() {
 	l.withoutExpiry(func(start model.Offset) {
 		q := &call.CreateSubscriptionCall{Topic: letterTopic, Name: fmt.Sprint("s", len(l.payloads)),
@@ -142,9 +142,13 @@ func (l *letterLedger) subscribe() {
 			q.Start.Kind = model.StartLatest
 			start = model.Offset(len(l.payloads))
 		}
+		isForPubSub := l.coin()
+		if isForPubSub {
+			q.Settings.PubSubName = "projects/p/subscriptions/dead-" + q.Name
+		}
 		if l.rand.IntN(3) == 0 {
 			q.Settings.Filter = `attributes.tenant == "a"`
-		} else {
+		} else if isForPubSub {
 			l.consumedAt = min(l.consumedAt, start)
 		}
 		l.must(q)

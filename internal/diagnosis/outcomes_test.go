@@ -100,6 +100,12 @@ func TestOutcomes(t *testing.T) {
 		"a nightly consumer": {func(s *sample) { s.runsNightly(23 * time.Hour) }, NoConsumer, false,
 			"25h that they may wait"},
 		"it misses a night": {func(s *sample) { s.runsNightly(25 * time.Hour) }, NoConsumer, true, "Start a consumer"},
+		"it has left a delayed message": {func(s *sample) { s.runsNightly(time.Hour); s.p.Health.Deferred = true },
+			NoConsumer, false, "25h that they may wait"},
+		"it delays everything": {func(s *sample) {
+			s.stops(5 * time.Minute)
+			s.Subscription.Settings.MaxBacklogWait, s.p.Health.Deferred = 25*time.Hour, true
+		}, Delayed, true, "keeps asking for a delay"},
 		"it works for too long": {func(s *sample) {
 			s.Subscription.Settings.MaxBacklogWait = time.Minute
 			s.flows(90, 30)

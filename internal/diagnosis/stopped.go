@@ -21,17 +21,25 @@ func (s *subject) stopped() *Diagnosis {
 	if p, count := s.worst(s.stuckAfter, s.heldFor); count > 0 {
 		return s.hung(p, count)
 	}
-	p, count := s.worst(0, func(p *call.SubscriptionPartition) time.Duration {
-		lasted, allowed := s.standstill(p)
-		if lasted < max(allowed, s.settings.MaxBacklogWait) {
-			return 0
-		}
-		return lasted
-	})
+	p, count := s.worst(0, s.excessiveStandstill)
 	if p == nil {
 		return nil
 	}
 	return s.explainStandstill(p, count)
+}
+
+// excessiveStandstill returns 0 while a standstill is allowed.
+func (s *subject) excessiveStandstill(p *call.SubscriptionPartition) time.Duration {
+	lasted, allowed := s.standstill(p)
+	// The declared wait excuses a consumer that is absent or slow, but not one that gives its messages back.
+	givesBack := !s.isAbandoned() && (p.Health.Deferred || p.Health.Failed.For > 0)
+	if !givesBack {
+		allowed = max(allowed, s.settings.MaxBacklogWait)
+	}
+	if lasted < allowed {
+		return 0
+	}
+	return lasted
 }
 
 // failingFor returns how long one message has been failing again and again, unless its handler now hangs or is gone.

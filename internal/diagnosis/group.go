@@ -322,7 +322,7 @@ func (g group) behind() *Diagnosis {
 	if t.partitions == 0 {
 		return nil
 	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(g.lag())}
+	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(FormatMessages(g.lag()))}
 	if t.all.Window == 0 {
 		d.Summary += "; its rates are still being measured."
 		return d
@@ -338,7 +338,8 @@ func (g group) fallingBehind() *Diagnosis {
 		return nil
 	}
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates()}
-	d.Summary = "The consumers are too slow, " + t.describe(g.lag()) + ": " + d.Rates.Describe("committed") + "."
+	d.Summary = "The consumers are too slow, " + t.describe(FormatMessages(g.lag())) + ": " +
+		d.Rates.Describe("committed") + "."
 	d.Advice = "Add consumers, or speed up the handler."
 	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
 		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."

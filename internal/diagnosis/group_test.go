@@ -84,6 +84,9 @@ func TestOfGroup(t *testing.T) {
 		{"no commit of messages that are known to wait", func(_ *description, p *partition) {
 			p.Offset, p.Backlog.Start = call.NoOffset, 90
 		}, Stuck, true, "has no committed offset on mail-1 at /10.0.0.7, although 10 messages from offset 90 on"},
+		{"a loss", func(d *description, p *partition) {
+			p.LogStart, d.Losses = 100, call.LostMessages{Count: 98, AtMost: true}
+		}, Lost, true, "(at most 98 messages in the partitions that had a committed offset)"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
 			"could not be read"},
 		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,

@@ -17,22 +17,21 @@ const LossAlarm = time.Hour
 func IsRecentLoss(l call.LostMessages) bool { return l.Count > 0 && l.LastAgo < LossAlarm }
 
 func (s *subject) lost() *Diagnosis {
-	return ofLosses(s.Description.Unhandled.Losses, "acknowledged")
+	return ofLosses(s.Description.Unhandled.Losses, "acknowledged", "in all")
 }
 
-func (g group) lost() *Diagnosis { return ofLosses(g.Losses, "committed") }
+// GroupLossScope qualifies a group's count, which is no bound for its other partitions.
+const GroupLossScope = "in the partitions that had a committed offset"
 
-func ofLosses(l call.LostMessages, handled string) *Diagnosis {
+func (g group) lost() *Diagnosis { return ofLosses(g.Losses, "committed", GroupLossScope) }
+
+func ofLosses(l call.LostMessages, handled, scope string) *Diagnosis {
 	if !IsRecentLoss(l) {
 		return nil
 	}
-	count := FormatMessages(l.Count)
-	if l.AtMost {
-		count = "at most " + count
-	}
 	return &Diagnosis{Cause: Lost, Duration: l.LastAgo,
-		Summary: fmt.Sprintf("Retention deleted messages %s ago that were not %s (%s in all).",
-			FormatDuration(l.LastAgo), handled, count),
+		Summary: fmt.Sprintf("Retention deleted messages %s ago that were not %s (%s %s).",
+			FormatDuration(l.LastAgo), handled, formatBound(l.Count, l.AtMost), scope),
 		Advice: "The nodes' logs have the offsets, if the messages can be published again. To prevent more losses, " +
 			"raise the topic's --retention or --retention-bytes, or add consumers."}
 }

@@ -99,6 +99,8 @@ func TestOutcomes(t *testing.T) {
 		}, Retrying, false, "Lately"},
 		"a nightly consumer": {func(s *sample) { s.runsNightly(23 * time.Hour) }, NoConsumer, false,
 			"25h that they may wait"},
+		"a filter": {func(s *sample) { s.runsNightly(25 * time.Hour); s.MayOvercount = true }, NoConsumer, true,
+			"with at most 100 messages waiting"},
 		"it misses a night": {func(s *sample) { s.runsNightly(25 * time.Hour) }, NoConsumer, true, "Start a consumer"},
 		"it has left a delayed message": {func(s *sample) { s.runsNightly(time.Hour); s.p.Health.Deferred = true },
 			NoConsumer, false, "25h that they may wait"},

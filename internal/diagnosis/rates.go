@@ -73,8 +73,8 @@ func (t backlogTrend) isBad(stuckAfter time.Duration) bool {
 	return t.steady.IsGrowing() || isChronic
 }
 
-func (t backlogTrend) describe(backlog uint64) string {
-	return fmt.Sprintf("%s and %s behind", FormatMessages(backlog), FormatDuration(t.age))
+func (t backlogTrend) describe(backlog string) string {
+	return fmt.Sprintf("%s and %s behind", backlog, FormatDuration(t.age))
 }
 
 func (s *subject) trend() backlogTrend {
@@ -140,11 +140,12 @@ func (s *subject) overdue() *Diagnosis {
 }
 
 func (s *subject) tooSlow(t backlogTrend) *Diagnosis {
+	backlog := s.formatBacklog(s.backlog)
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates(), Advice: s.speedAdvice(t.partitions)}
-	d.Summary = "The consumers are too slow, " + t.describe(s.backlog) + ": " + d.Rates.Describe("acked") + "."
+	d.Summary = "The consumers are too slow, " + t.describe(backlog) + ": " + d.Rates.Describe("acked") + "."
 	if t.returned > t.all.Acked {
 		d.Summary = fmt.Sprintf("Retries slow the subscription, which is %s: %d deliveries failed in the last %s, while %s.",
-			t.describe(s.backlog), t.returned, FormatDuration(t.all.Window), d.Rates.Describe("acked"))
+			t.describe(backlog), t.returned, FormatDuration(t.all.Window), d.Rates.Describe("acked"))
 		d.Advice = "Find out why messages fail or pass the ack deadline. More consumers may not help."
 	}
 	return d
@@ -156,7 +157,8 @@ func (s *subject) behind() *Diagnosis {
 	if t.partitions == 0 {
 		return nil
 	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The subscription is " + t.describe(s.backlog)}
+	backlog := s.formatBacklog(s.backlog)
+	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The subscription is " + t.describe(backlog)}
 	if t.all.Backlog == 0 {
 		d.Summary += "; its rates are still being measured."
 		return d

@@ -98,7 +98,7 @@ func (s *subject) explainStandstill(p *call.SubscriptionPartition, count int) *D
 	lasted, _ := s.standstill(p)
 	d := &Diagnosis{Duration: lasted, Member: p.Owner}
 	d.Summary = fmt.Sprintf("Partition %d%s has not advanced for %s, with %s waiting", p.Partition, others(count),
-		FormatDuration(lasted), FormatMessages(backlogOf(p)))
+		FormatDuration(lasted), s.formatBacklog(backlogOf(p)))
 	limit, holder := s.stoppedByLimit(), s.member(p.Health.Running.Member)
 	switch {
 	case p.Health.Deferred:

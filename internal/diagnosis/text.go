@@ -34,6 +34,16 @@ func FormatMessages(n uint64) string {
 	return fmt.Sprintf("%d messages", n)
 }
 
+func formatBound(n uint64, atMost bool) string {
+	if atMost {
+		return "at most " + FormatMessages(n)
+	}
+	return FormatMessages(n)
+}
+
+// formatBacklog returns a count of unacknowledged offsets, which need not all have a message for the subscription.
+func (s *subject) formatBacklog(n uint64) string { return formatBound(n, s.MayOvercount) }
+
 func formatRate(perSecond float64) string {
 	if perSecond >= 10 || perSecond == 0 {
 		return strconv.FormatFloat(perSecond, 'f', 0, 64)

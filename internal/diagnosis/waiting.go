@@ -32,7 +32,7 @@ func (s *subject) paused() *Diagnosis {
 	if pause.Remaining > 0 {
 		d.Summary += " and resumes in " + FormatDuration(pause.Remaining)
 	}
-	d.Summary += ", with " + FormatMessages(s.backlog) + " unacknowledged."
+	d.Summary += ", with " + s.formatBacklog(s.backlog) + " unacknowledged."
 	d.Advice = fmt.Sprintf("Resume it with `tapedeck subscription resume %s`.", s.ref)
 	return d
 }
@@ -69,9 +69,9 @@ func (s *subject) noConsumer() *Diagnosis {
 	}
 	d := &Diagnosis{Cause: NoConsumer, Advice: "Start a consumer, or delete the subscription if nothing needs it. " +
 		"If one is running, read its log."}
-	d.Summary = "No consumer is connected, with " + FormatMessages(s.backlog) + " waiting"
+	d.Summary = "No consumer is connected, with " + s.formatBacklog(s.backlog) + " waiting"
 	if s.isPush() {
-		d.Summary = "Nothing is being pushed, with " + FormatMessages(s.backlog) + " waiting"
+		d.Summary = "Nothing is being pushed, with " + s.formatBacklog(s.backlog) + " waiting"
 		d.Advice = fmt.Sprintf("See the push status in `tapedeck subscription get %s`.", s.ref)
 	}
 	if hasLostEndpoint := !s.isPush() && s.settings.Push != (model.Push{}); hasLostEndpoint {
@@ -218,7 +218,7 @@ func (s *subject) unknown() *Diagnosis {
 		return nil
 	}
 	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + FormatMessages(s.backlog) + "; a full diagnosis needs cluster version 6.",
+		Summary: "The lag is " + s.formatBacklog(s.backlog) + "; a full diagnosis needs cluster version 6.",
 		Advice:  "Upgrade all nodes, and run `tapedeck cluster upgrade`."}
 }
 

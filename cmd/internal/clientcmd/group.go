@@ -13,6 +13,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/diagnosis"
 )
 
 type groupCommands struct {
@@ -118,7 +119,7 @@ func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 		g := out.GetGroup()
 		printDiagnosis(p, g.GetDiagnosis())
 		if g.GetLosses() != nil {
-			p.facts("lost to retention", lossesText(g.GetLosses()))
+			p.facts("lost to retention", lossesText(g.GetLosses())+", "+diagnosis.GroupLossScope)
 		}
 		err := errors.Join(printGroup(p, g, partitions), printRefusals(p, out.GetRefusals()))
 		if err != nil || len(members) == 0 {

@@ -112,7 +112,7 @@ function Summary({ state: { group, members, partitions } }: Props) {
           ],
           Partitions: [count(partitions.length), `In ${plural(topics.size, "topic")}`],
           Generation: [count(group?.generation ?? 0), "Rises with each rebalance"],
-          ...(group?.losses && { "Lost to retention": lossStat(group.losses) }),
+          ...(group?.losses && { "Lost to retention in committed partitions": lossStat(group.losses) }),
         }}
       />
     </>

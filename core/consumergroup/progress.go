@@ -183,6 +183,22 @@ func (g *consumerGroup) observe(h group.Host) {
 	g.forgetUnusedTopics()
 }
 
+// unchangedFor returns the time since a group's last commit or change of members, which every replica knows.
+func (m *Machine) unchangedFor(h group.Host, g *consumerGroup) time.Duration {
+	return max(0, time.Duration(m.age(h)-g.active))
+}
+
+// backdate lets a new leader's measurement begin at the group's last change, or restarts of nodes would hide a group
+// that has stopped.
+func (p *progress) backdate(unchanged time.Duration) {
+	p.since = p.since.Add(-unchanged)
+	for _, records := range []map[partitionID]*partitionProgress{p.partitions, p.uncommitted} {
+		for _, record := range records { // order: the records are independent
+			record.changedAt = p.since
+		}
+	}
+}
+
 func releaseAll(records map[partitionID]*partitionProgress, now model.Mono) {
 	for _, record := range records { // order: the records are independent
 		if record.assigned {

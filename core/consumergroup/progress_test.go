@@ -25,7 +25,7 @@ func (r *rig) progressIs(want call.CommitProgress) {
 	}
 }
 
-func TestProgressStartsAnewAfterARewindOrAFailover(t *testing.T) {
+func TestProgressStartsAnewAfterARewindButNotAfterAFailover(t *testing.T) {
 	r := newRig(t, Config{})
 	r.pass(time.Second)
 	for _, offset := range []int64{0, 100, 200, 200} {
@@ -40,7 +40,7 @@ func TestProgressStartsAnewAfterARewindOrAFailover(t *testing.T) {
 	r.pass(time.Minute)
 	r.failOver()
 	r.pass(time.Second)
-	r.progressIs(call.CommitProgress{UnchangedFor: time.Second, UnattendedFor: time.Second})
+	r.progressIs(call.CommitProgress{UnchangedFor: 61 * time.Second, UnattendedFor: 61 * time.Second})
 }
 
 func TestDeletedOffsetsAreNotMeasured(t *testing.T) {

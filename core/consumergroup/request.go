@@ -195,8 +195,7 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 			g.describeProgress(h, described)
 		}
 		if wantsProgress && compat.Active(h.Catalog()) >= compat.V7 {
-			unchanged := max(0, time.Duration(m.age(h)-g.active))
-			described.Progress = append(described.Progress, g.describeUncommitted(h, unchanged)...)
+			described.Progress = append(described.Progress, g.describeUncommitted(h, m.unchangedFor(h, g))...)
 		}
 		if err == nil && compat.Active(h.Catalog()) >= compat.V7 {
 			described.Losses = g.losses.Describe(m.age(h))

@@ -219,8 +219,19 @@ func (g group) stopped() *Diagnosis {
 	if rebalance := g.endlessRebalance(); rebalance != nil {
 		return rebalance
 	}
+	if p, count := g.worst(GroupStuckAfter, g.stoppedFor()); count > 0 {
+		return g.stuck(p, count)
+	}
+	if _, count := g.worst(AlarmAfter, g.unreadFor); count > 0 {
+		return g.noConsumer()
+	}
+	return nil
+}
+
+// stoppedFor returns a function that tells how long a partition has not advanced without an excuse.
+func (g group) stoppedFor() func(*call.GroupPartition) time.Duration {
 	catchingUp := g.membersCatchingUp()
-	stoppedFor := func(p *call.GroupPartition) time.Duration {
+	return func(p *call.GroupPartition) time.Duration {
 		d := g.uncommittedFor(p)
 		// A client works through one partition's prefetched records before it turns to the next.
 		if awaitsTurn := catchingUp[p.Member] && d < MaxExcuse; awaitsTurn {
@@ -228,13 +239,19 @@ func (g group) stopped() *Diagnosis {
 		}
 		return d
 	}
-	if p, count := g.worst(GroupStuckAfter, stoppedFor); count > 0 {
-		return g.stuck(p, count)
+}
+
+// OfGroupMembers returns an alarm for each member that has a stuck partition.
+func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
+	g, found := group{d}, map[string]*Diagnosis{}
+	stoppedFor := g.stoppedFor()
+	for i := range d.Partitions {
+		if p := &d.Partitions[i]; p.Member != "" && stoppedFor(p) >= GroupStuckAfter {
+			found[p.Member] = g.stuck(p, 1)
+			found[p.Member].Alarm = true
+		}
 	}
-	if _, count := g.worst(AlarmAfter, g.unreadFor); count > 0 {
-		return g.noConsumer()
-	}
-	return nil
+	return found
 }
 
 // membersCatchingUp returns the members that have lately committed old messages of some partition.

@@ -131,9 +131,20 @@ func OfMembers(r *call.GetSubscriptionResult) map[model.MemberID]*Diagnosis {
 		return nil
 	}
 	found := map[model.MemberID]*Diagnosis{}
+	byPartition := OfPartitions(r)
+	for i := range r.Partitions {
+		if d := byPartition[r.Partitions[i].Partition]; d != nil && s.member(d.Member) != nil {
+			found[d.Member] = d
+		}
+	}
+	isAllStopped := s.nothingSucceeds() || (len(byPartition) > 0 && s.nothingAdvancedFor >= s.alarmAfter)
 	for i := range r.Description.Members {
 		m := &r.Description.Members[i]
-		if d := cmp.Or(s.memberFailing(m), s.memberStopped(m)); d != nil {
+		d := cmp.Or(s.memberFailing(m), s.memberStopped(m), found[m.ID])
+		if d == nil && isAllStopped && s.concerns(&whole, m) {
+			d = &whole
+		}
+		if d != nil {
 			d.Alarm = true
 			found[m.ID] = d
 		}
@@ -142,6 +153,12 @@ func OfMembers(r *call.GetSubscriptionResult) map[model.MemberID]*Diagnosis {
 		found[whole.Member] = &whole
 	}
 	return found
+}
+
+// concerns reports whether a member has a part in a subscription in which nothing succeeds. It may only have no work.
+func (s *subject) concerns(whole *Diagnosis, m *call.MemberState) bool {
+	blamesAllConsumers := whole.Member == "" && (whole.Cause == Delayed || whole.Cause == NoConsumer)
+	return m.Health.Outcomes.All.Failed > 0 || (s.isShared() && blamesAllConsumers)
 }
 
 func (s *subject) memberStopped(m *call.MemberState) *Diagnosis {

@@ -181,3 +181,27 @@ func TestASkipIsSuggestedOnlyWhileOtherHandlersEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryStoppedPartitionAndItsMemberHaveAnAlarm(t *testing.T) {
+	s := newSample()
+	s.fails(9, time.Hour, "")
+	second := &s.Partitions[0]
+	*second = *s.p
+	second.Partition, second.Health.Failed.Member, second.Health.Failed.For = 0, "worker-8", time.Minute
+	s.Description.Members = append(s.Description.Members, call.MemberState{ID: "worker-8"}, call.MemberState{ID: "idle"})
+	if found := OfPartitions(&s.GetSubscriptionResult); len(found) != 2 || found[0].Cause != Stuck || !found[0].Alarm {
+		t.Errorf("the partitions have %v", found)
+	}
+	if found := OfMembers(&s.GetSubscriptionResult); len(found) != 2 || found["worker-8"] == nil {
+		t.Errorf("the members have %v", found)
+	}
+}
+
+func TestAMemberThatDelaysEverythingHasAnAlarm(t *testing.T) {
+	s := newSample()
+	s.stops(5 * time.Minute)
+	s.Subscription.Settings.Mode, s.p.Owner, s.p.Health.Deferred = model.ModeShared, "", true
+	if d := OfMembers(&s.GetSubscriptionResult)["worker-7"]; d == nil || d.Cause != Delayed {
+		t.Errorf("got %v", d)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // This file judges whether the oldest waiting work gets older without progress.
@@ -26,6 +27,37 @@ func (s *subject) stopped() *Diagnosis {
 		return nil
 	}
 	return s.explainStandstill(p, count)
+}
+
+// stoppedIn is like stopped, for one partition.
+func (s *subject) stoppedIn(p *call.SubscriptionPartition) *Diagnosis {
+	switch {
+	case backlogOf(p) == 0:
+		return nil
+	case s.failingFor(p) >= s.alarmAfter:
+		return s.stuck(p, 1)
+	case s.heldFor(p) >= s.stuckAfter:
+		return s.hung(p, 1)
+	case s.excessiveStandstill(p) > 0:
+		return s.explainStandstill(p, 1)
+	}
+	return nil
+}
+
+// OfPartitions returns an alarm for each partition in which work has stopped. The subscription then has an alarm too.
+func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis {
+	s := newSubject(r)
+	if s.health.Pause.Paused || !s.health.Known() {
+		return nil
+	}
+	found := map[model.Partition]*Diagnosis{}
+	for i := range s.Partitions {
+		if d := s.stoppedIn(&s.Partitions[i]); d != nil {
+			d.Alarm = true
+			found[s.Partitions[i].Partition] = d
+		}
+	}
+	return found
 }
 
 // excessiveStandstill returns 0 while a standstill is allowed.

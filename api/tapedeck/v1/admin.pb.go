@@ -2906,7 +2906,9 @@ type SubscriptionPartition struct {
 	// while a limit or a dead letter blocks delivery, and at cluster version 1.
 	RedeliveryIn *durationpb.Duration `protobuf:"bytes,12,opt,name=redelivery_in,json=redeliveryIn,proto3" json:"redelivery_in,omitempty"`
 	// As in PartitionInfo. Those before the cursor can be missing while the object store is unavailable.
-	Gaps          []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// Set if work has stopped in this partition for long enough to be an alarm.
+	Diagnosis     *Diagnosis `protobuf:"bytes,15,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3028,6 +3030,13 @@ func (x *SubscriptionPartition) GetRedeliveryIn() *durationpb.Duration {
 func (x *SubscriptionPartition) GetGaps() []*OffsetGap {
 	if x != nil {
 		return x.Gaps
+	}
+	return nil
+}
+
+func (x *SubscriptionPartition) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
 	}
 	return nil
 }
@@ -5679,7 +5688,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eclient_version\x18\t \x01(\tR\rclientVersion\x12\x14\n" +
 	"\x05spare\x18\n" +
 	" \x01(\bR\x05spare\x124\n" +
-	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\x96\x04\n" +
+	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\xcc\x04\n" +
 	"\x15SubscriptionPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12%\n" +
@@ -5694,7 +5703,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	" \x01(\v2\x12.google.rpc.StatusR\x05error\x12\"\n" +
 	"\fredeliveries\x18\v \x01(\x04R\fredeliveries\x12>\n" +
 	"\rredelivery_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\fredeliveryIn\x12*\n" +
-	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\"l\n" +
+	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\x124\n" +
+	"\tdiagnosis\x18\x0f \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"l\n" +
 	"\x18ListSubscriptionsRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -6128,87 +6138,88 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	66,  // 82: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
 	64,  // 83: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
 	9,   // 84: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
-	30,  // 85: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	67,  // 86: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	67,  // 87: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	65,  // 88: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	65,  // 89: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 90: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	64,  // 91: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 92: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 93: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 94: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 95: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 96: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	63,  // 97: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	64,  // 98: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	69,  // 99: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	64,  // 100: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 101: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	64,  // 102: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 103: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	68,  // 107: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	39,  // 110: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	39,  // 111: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	65,  // 112: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	77,  // 113: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	46,  // 114: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 115: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 116: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	78,  // 117: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 118: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	74,  // 119: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 120: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	2,   // 121: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 122: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 123: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 124: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 125: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 126: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 127: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 128: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 129: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 130: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 131: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 132: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 133: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 134: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 135: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 136: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 137: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 138: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 139: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 140: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 141: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 142: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 143: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 144: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 145: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 146: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 147: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 148: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 149: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 150: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 151: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 152: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 153: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 154: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 155: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 156: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 157: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 158: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 159: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 160: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	142, // [142:161] is the sub-list for method output_type
-	123, // [123:142] is the sub-list for method input_type
-	123, // [123:123] is the sub-list for extension type_name
-	123, // [123:123] is the sub-list for extension extendee
-	0,   // [0:123] is the sub-list for field type_name
+	71,  // 85: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	30,  // 86: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	67,  // 87: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	67,  // 88: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	65,  // 89: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	65,  // 90: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 91: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	64,  // 92: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 93: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 94: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 95: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 96: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 97: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 98: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	64,  // 99: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	69,  // 100: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	64,  // 101: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 102: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 103: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	68,  // 108: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	39,  // 111: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	39,  // 112: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	65,  // 113: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	77,  // 114: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	46,  // 115: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 116: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 117: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	78,  // 118: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 119: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	74,  // 120: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 121: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	2,   // 122: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 123: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 124: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 125: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 126: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 127: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 128: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 129: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 130: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 131: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 132: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 133: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 134: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 135: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 136: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 137: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 138: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 139: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 140: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 141: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 142: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 143: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 144: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 145: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 146: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 147: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 148: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 149: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 150: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 151: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 152: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 153: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 154: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 155: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 156: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 157: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 158: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 159: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 160: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 161: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	143, // [143:162] is the sub-list for method output_type
+	124, // [124:143] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }

@@ -29,7 +29,10 @@ type SetGroupOffsetsRequest struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Topic string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The next offset to read in each partition that changes. As in Kafka, it need not be in the log.
-	Offsets       []*SeekOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	Offsets []*SeekOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	// Deletes the group's offsets for the topic instead, so offsets must be empty. The group must
+	// exist, and may have members that read other topics. Releases before 0.7.0 refuse the request.
+	Clear         bool `protobuf:"varint,4,opt,name=clear,proto3" json:"clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +86,13 @@ func (x *SetGroupOffsetsRequest) GetOffsets() []*SeekOffset {
 		return x.Offsets
 	}
 	return nil
+}
+
+func (x *SetGroupOffsetsRequest) GetClear() bool {
+	if x != nil {
+		return x.Clear
+	}
+	return false
 }
 
 type SetGroupOffsetsResponse struct {
@@ -441,7 +451,8 @@ type ConsumerGroup struct {
 	Diagnosis *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	// The subscriptions of a share group, as topic/name. They have its lag and its diagnosis.
 	Subscriptions []string `protobuf:"bytes,10,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// Set if the group has lost messages. Counting needs cluster version 7.
+	// Set if the group has lost messages. Counting needs cluster version 7, and covers only the
+	// partitions with a committed offset.
 	Losses        *LostMessages `protobuf:"bytes,40,opt,name=losses,proto3" json:"losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -562,7 +573,9 @@ type GroupMember struct {
 	ClientId   string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Host       string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	// True if it has no partition because its topics have fewer partitions than there are members.
-	Spare         bool `protobuf:"varint,5,opt,name=spare,proto3" json:"spare,omitempty"`
+	Spare bool `protobuf:"varint,5,opt,name=spare,proto3" json:"spare,omitempty"`
+	// Set if one of its partitions is stuck, or if the group's alarm names it.
+	Diagnosis     *Diagnosis `protobuf:"bytes,6,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +643,13 @@ func (x *GroupMember) GetSpare() bool {
 		return x.Spare
 	}
 	return false
+}
+
+func (x *GroupMember) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
 }
 
 type GroupPartition struct {
@@ -733,11 +753,12 @@ var File_tapedeck_v1_group_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x18tapedeck/v1/pubsub.proto\"w\n" +
+	"\x17tapedeck/v1/group.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x18tapedeck/v1/pubsub.proto\"\x8d\x01\n" +
 	"\x16SetGroupOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x121\n" +
-	"\aoffsets\x18\x03 \x03(\v2\x17.tapedeck.v1.SeekOffsetR\aoffsets\"\x19\n" +
+	"\aoffsets\x18\x03 \x03(\v2\x17.tapedeck.v1.SeekOffsetR\aoffsets\x12\x14\n" +
+	"\x05clear\x18\x04 \x01(\bR\x05clear\"\x19\n" +
 	"\x17SetGroupOffsetsResponse\"O\n" +
 	"\x11ListGroupsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -773,14 +794,15 @@ const file_tapedeck_v1_group_proto_rawDesc = "" +
 	"\rsubscriptions\x18\n" +
 	" \x03(\tR\rsubscriptions\x121\n" +
 	"\x06losses\x18( \x01(\v2\x19.tapedeck.v1.LostMessagesR\x06lossesB\x06\n" +
-	"\x04_lag\"\x85\x01\n" +
+	"\x04_lag\"\xbb\x01\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x14\n" +
-	"\x05spare\x18\x05 \x01(\bR\x05spare\"\x95\x02\n" +
+	"\x05spare\x18\x05 \x01(\bR\x05spare\x124\n" +
+	"\tdiagnosis\x18\x06 \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\x95\x02\n" +
 	"\x0eGroupPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -840,19 +862,20 @@ var file_tapedeck_v1_group_proto_depIdxs = []int32{
 	12, // 5: tapedeck.v1.GetGroupResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
 	13, // 6: tapedeck.v1.ConsumerGroup.diagnosis:type_name -> tapedeck.v1.Diagnosis
 	14, // 7: tapedeck.v1.ConsumerGroup.losses:type_name -> tapedeck.v1.LostMessages
-	2,  // 8: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
-	4,  // 9: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
-	6,  // 10: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
-	0,  // 11: tapedeck.v1.GroupOffsetService.SetGroupOffsets:input_type -> tapedeck.v1.SetGroupOffsetsRequest
-	3,  // 12: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
-	5,  // 13: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
-	7,  // 14: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
-	1,  // 15: tapedeck.v1.GroupOffsetService.SetGroupOffsets:output_type -> tapedeck.v1.SetGroupOffsetsResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 8: tapedeck.v1.GroupMember.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	2,  // 9: tapedeck.v1.GroupService.ListGroups:input_type -> tapedeck.v1.ListGroupsRequest
+	4,  // 10: tapedeck.v1.GroupService.GetGroup:input_type -> tapedeck.v1.GetGroupRequest
+	6,  // 11: tapedeck.v1.GroupService.DeleteGroup:input_type -> tapedeck.v1.DeleteGroupRequest
+	0,  // 12: tapedeck.v1.GroupOffsetService.SetGroupOffsets:input_type -> tapedeck.v1.SetGroupOffsetsRequest
+	3,  // 13: tapedeck.v1.GroupService.ListGroups:output_type -> tapedeck.v1.ListGroupsResponse
+	5,  // 14: tapedeck.v1.GroupService.GetGroup:output_type -> tapedeck.v1.GetGroupResponse
+	7,  // 15: tapedeck.v1.GroupService.DeleteGroup:output_type -> tapedeck.v1.DeleteGroupResponse
+	1,  // 16: tapedeck.v1.GroupOffsetService.SetGroupOffsets:output_type -> tapedeck.v1.SetGroupOffsetsResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_group_proto_init() }

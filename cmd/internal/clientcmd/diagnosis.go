@@ -51,6 +51,11 @@ func printDiagnosis(p *printer, d *tapedeckv1.Diagnosis) {
 
 // partitionDiagnosis returns the cause if it concerns a partition.
 func partitionDiagnosis(d *tapedeckv1.Diagnosis, x *tapedeckv1.SubscriptionPartition) string {
+	isNamed := d != nil && d.Partition != nil && d.GetPartition() == x.GetPartition()
+	isOutage := d.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING
+	if own := x.GetDiagnosis(); own != nil && !isNamed && !isOutage {
+		return causeText(own)
+	}
 	if d == nil || d.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_OK {
 		return ""
 	}

@@ -106,7 +106,7 @@ func (c *groupGetCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 		var partitions, members [][]any
 		for _, m := range out.GetMembers() {
 			members = append(members, []any{cell(m.GetId()), cell(m.GetInstanceId()), cell(m.GetClientId()), cell(m.GetHost()),
-				memberDiagnosis(out.GetGroup().GetDiagnosis(), m.GetId(), m.GetSpare())})
+				memberDiagnosis(cmp.Or(m.GetDiagnosis(), out.GetGroup().GetDiagnosis()), m.GetId(), m.GetSpare())})
 		}
 		for _, row := range out.GetPartitions() {
 			name := fmt.Sprintf("%s/%d", row.GetTopic(), row.GetPartition())

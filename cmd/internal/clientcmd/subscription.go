@@ -166,7 +166,7 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		} else if s.GetDiagnosis().GetAlarm() && partitionDiagnosis(s.GetDiagnosis(), x) != "" {
 			state = stateAlarm
 		} else if x.GetOldestUnackedAge().AsDuration() >= diagnosis.BehindAfter {
-			state = "behind" // a diagnosis names only the worst partition
+			state = "behind"
 		}
 		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),
 			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state,
@@ -211,7 +211,10 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		} else if m.GetDiagnosis().GetAlarm() {
 			state = stateAlarm
 		}
-		finding := memberDiagnosis(cmp.Or(m.GetDiagnosis(), s.GetDiagnosis()), m.GetId(), m.GetSpare())
+		finding := memberDiagnosis(s.GetDiagnosis(), m.GetId(), m.GetSpare())
+		if own := m.GetDiagnosis(); own != nil {
+			finding = causeText(own)
+		}
 		rows = append(rows, []any{m.GetId(), moment(m.GetLastSeen()), m.GetLeased(), state,
 			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]"), finding, m.GetAddress(), m.GetPrincipal(), m.GetClientVersion()})
 	}

@@ -406,6 +406,7 @@ func (d *Dispatcher) fromGetSubscription(
 		}
 		out.Members = append(out.Members, info)
 	}
+	byPartition := diagnosis.OfPartitions(r)
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		sp := &tapedeckv1.SubscriptionPartition{
@@ -415,6 +416,9 @@ func (d *Dispatcher) fromGetSubscription(
 		}
 		if p.Err == nil {
 			sp.Error = d.wireStatus(deliveryError(p))
+		}
+		if found := byPartition[p.Partition]; found != nil {
+			sp.Diagnosis = fromDiagnosis(*found)
 		}
 		if p.OldestTime != 0 {
 			age := max(0, now.Sub(time.Unix(0, int64(p.OldestTime))))

@@ -183,10 +183,18 @@ func encodeGroup(d *call.GroupDescription, found diagnosis.Diagnosis) *tapedeckv
 		group.Losses = fromLostMessages(d.Losses)
 	}
 	out := &tapedeckv1.GetGroupResponse{Group: group}
-	spare := diagnosis.SpareMembers(d)
+	spare, byMember := diagnosis.SpareMembers(d), diagnosis.OfGroupMembers(d)
+	if found.Alarm {
+		byMember[string(found.Member)] = &found
+	}
 	for _, m := range d.Members {
-		out.Members = append(out.Members, &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance),
-			ClientId: text(m.ClientID), Host: text(m.Host), Spare: spare[m.ID]})
+		row := &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance), ClientId: text(m.ClientID),
+			Host: text(m.Host), Spare: spare[m.ID]}
+		if alarm := byMember[m.ID]; alarm != nil {
+			row.Diagnosis = fromDiagnosis(*alarm)
+			row.Diagnosis.Member = row.Id
+		}
+		out.Members = append(out.Members, row)
 	}
 	for _, p := range listedPartitions(d) {
 		row := &tapedeckv1.GroupPartition{Topic: p.Topic, Partition: uint32(p.Partition), Member: text(p.Member)}

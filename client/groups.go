@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"connectrpc.com/connect/v2"
 
@@ -39,6 +40,7 @@ func (c *Client) DeleteGroup(ctx context.Context, group string) error {
 }
 
 // SetGroupOffsets commits offsets for a Kafka consumer group that has no members. It creates a missing group.
+// With Clear, it deletes the offsets of a topic that no member reads.
 func (c *Client) SetGroupOffsets(ctx context.Context, r *tapedeckv1.SetGroupOffsetsRequest) error {
 	_, err := do(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.SetGroupOffsetsResponse, error) {
@@ -47,6 +49,10 @@ func (c *Client) SetGroupOffsets(ctx context.Context, r *tapedeckv1.SetGroupOffs
 	if e, ok := errors.AsType[*Error](err); ok && lacksProcedure(e) {
 		e.Code = connect.CodeUnimplemented
 		e.Message = "the node's release cannot set a group's offsets; upgrade it, or use Kafka's tools"
+	} else if ok && r.GetClear() && strings.Contains(e.Message, "is empty; name at least one partition") {
+		// Releases before 0.7.0 do not know the field.
+		e.Code = connect.CodeUnimplemented
+		e.Message = "the node's release cannot delete a group's offsets; upgrade it, or use Kafka's tools"
 	}
 	return err
 }

@@ -324,7 +324,8 @@ func (g group) noConsumer() *Diagnosis {
 	if len(g.Members) > 0 {
 		d.Summary = fmt.Sprintf("No member reads partition %d of %s%s, with %s waiting for up to %s.", p.Partition, p.Topic,
 			others(count), FormatMessages(Waiting(p)), FormatDuration(g.age(p)))
-		d.Advice = "Subscribe a consumer to that topic, or delete the group's offsets for it."
+		d.Advice = fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets for it with "+
+			"`tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
 		return d
 	}
 	oldest, _ := g.worst(0, g.age)

@@ -132,3 +132,13 @@ func TestEveryStuckMemberHasAnAlarm(t *testing.T) {
 		t.Errorf("got %v", found)
 	}
 }
+
+func TestTheAdviceForAnUnreadTopicIsASafeCommand(t *testing.T) {
+	for name, want := range map[string]string{"mail": "delete-offsets mail orders`", "a;b": "delete-offsets GROUP orders`"} {
+		d := stuckGroup()
+		d.Name, d.Partitions[0].Member, d.Partitions[0].Progress.UnattendedFor = name, "", time.Hour
+		if got := OfGroup(d).Advice; !strings.Contains(got, want) {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}

@@ -75,6 +75,17 @@ func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, isSeparator), " ")
 }
 
+// groupArgument returns a group's name, or a placeholder if a shell would not take it literally.
+func groupArgument(name string) string {
+	isSpecial := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
+	}
+	if name == "" || name[0] == '-' || strings.ContainsFunc(name, isSpecial) {
+		return "GROUP"
+	}
+	return name
+}
+
 func sentence(text string) string {
 	if strings.HasSuffix(text, ".") {
 		return text

@@ -12,6 +12,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/diagnosis"
 )
@@ -22,6 +23,8 @@ type groupCommands struct {
 	Describe groupGetCmd    `cmd:"" help:"Alias for get."`
 	Reset    groupResetCmd  `cmd:"" help:"Move the offsets of a group that has no members."`
 	Delete   groupDeleteCmd `cmd:"" help:"Delete a group that has no members, with its offsets or own subscriptions."`
+
+	DeleteOffsets groupDeleteOffsetsCmd `cmd:"" help:"Delete a group's offsets for a topic that no member reads."`
 }
 
 // orDash formats a number that may be unknown.
@@ -159,4 +162,33 @@ func (c *groupDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer)
 			"tapedeck subscription update %[1]s --share-group ''", ref)
 	}
 	return p.value(struct{}{}, "group %s deleted", cell(c.Group))
+}
+
+type groupDeleteOffsetsCmd struct {
+	Flags
+	Group string `arg:"" help:"Group name."`
+	Topic string `arg:"" help:"Topic name."`
+}
+
+func (c *groupDeleteOffsetsCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	group, err := cl.GetGroup(ctx, c.Group)
+	if err != nil {
+		return suggestGroup(ctx, cl, c.Group, err)
+	}
+	count := 0
+	for _, x := range group.GetPartitions() {
+		if x.GetTopic() == c.Topic && x.CommittedOffset != nil {
+			count++
+		}
+	}
+	if count == 0 {
+		return fmt.Errorf("group %s has no offsets for topic %s; tapedeck group get shows its topics",
+			cell(c.Group), cell(c.Topic))
+	}
+	err = cl.SetGroupOffsets(ctx, &tapedeckv1.SetGroupOffsetsRequest{Group: c.Group, Topic: c.Topic, Clear: true})
+	if err != nil {
+		return err
+	}
+	return p.value(map[string]int{"deleted": count}, "deleted %s of group %s for topic %s", cli.Count(count, "offset"),
+		cell(c.Group), c.Topic)
 }

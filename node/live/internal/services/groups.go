@@ -138,11 +138,19 @@ func (s groupService) SetGroupOffsets(ctx context.Context, req *tapedeckv1.SetGr
 }
 
 func toCommit(req *tapedeckv1.SetGroupOffsetsRequest, t *model.Topic) (*call.CommitOffsets, *model.Error) {
-	if len(req.GetOffsets()) == 0 {
+	commit := &call.CommitOffsets{Delete: req.GetClear()}
+	commit.Group, commit.Generation = req.GetGroup(), -1
+	switch hasOffsets := len(req.GetOffsets()) > 0; {
+	case commit.Delete && hasOffsets:
+		return nil, model.Invalid("offsets", "must be empty with clear")
+	case commit.Delete:
+		for p := range t.Partitions {
+			commit.Offsets = append(commit.Offsets,
+				call.GroupOffset{Topic: t.Name, TopicID: t.ID, Partition: model.Partition(p)})
+		}
+	case !hasOffsets:
 		return nil, model.Invalid("offsets", "is empty; name at least one partition")
 	}
-	commit := &call.CommitOffsets{}
-	commit.Group, commit.Generation = req.GetGroup(), -1
 	named := map[uint32]bool{}
 	for _, o := range req.GetOffsets() {
 		switch partition := o.GetPartition(); {

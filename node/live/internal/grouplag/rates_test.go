@@ -77,9 +77,9 @@ func TestAMemberIsJudgedByAllItsPartitions(t *testing.T) {
 	}
 }
 
-// acknowledge handles messages of the subscription t/s.
-func (r *rig) acknowledge(count uint32) {
-	pulled := r.call(&call.Pull{Subscription: "t/s", Member: "w", MaxMessages: count,
+// acknowledge handles a message of the subscription t/s.
+func (r *rig) acknowledge() {
+	pulled := r.call(&call.Pull{Subscription: "t/s", Member: "w", MaxMessages: 1,
 		PullSequence: uint64(r.published)}).(*call.PullResult)
 	ack := &call.Ack{Subscription: "t/s", Member: "w", Generation: pulled.Generation}
 	for _, got := range pulled.Ranges {
@@ -96,11 +96,15 @@ func TestASmallDeficitIsALastingAlarm(t *testing.T) {
 			Mode: tapedeckv1.Mode_MODE_SHARED}))
 		r.join()
 		for step := range 140 {
-			for range 6 {
-				r.publish(1)
-				time.Sleep(time.Second)
+			for tick := range 30 { // one message a second is published, and one per 1.2 seconds acknowledged
+				if tick%5 == 0 {
+					r.publish(1)
+				}
+				if tick%6 == 1 {
+					r.acknowledge()
+				}
+				time.Sleep(200 * time.Millisecond)
 			}
-			r.acknowledge(5)
 			r.commit(5)
 			if step < 125 {
 				continue

@@ -139,6 +139,11 @@ function Members({ state }: Props) {
                     static
                   </span>
                 )}
+                {member.diagnosis && (
+                  <span className="chip bad" title={escapeControls(member.diagnosis.summary)}>
+                    {findingOf(member.diagnosis).label}
+                  </span>
+                )}
                 {member.spare && (
                   <span className="chip plain" title="Its topics have fewer partitions than the group has members">
                     spare

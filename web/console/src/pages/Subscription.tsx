@@ -207,7 +207,7 @@ function onlyPartition(state: SubscriptionState, p: SubscriptionPartition): Subs
   const members =
     p.error || p.redeliveryIn || p.lag === 0n ? [] : state.members.filter(({ id }) => !p.owner || id === p.owner);
   const pushStatus = p.error || p.lag === 0n ? undefined : state.pushStatus;
-  const diagnosis = isAbout(state, p) ? state.diagnosis : undefined;
+  const diagnosis = isAbout(state, p) ? state.diagnosis : p.diagnosis;
   return { ...state, partitions: [p], lag: p.lag, members, pushStatus, diagnosis };
 }
 
@@ -219,7 +219,7 @@ function isAbout({ diagnosis }: SubscriptionState, p: SubscriptionPartition): bo
 
 function PartitionStatus({ state, partition }: Props & { partition: SubscriptionPartition }) {
   const narrowed = onlyPartition(state, partition);
-  // An alarm names only the worst partition, so another one with a backlog may have the same problem.
+  // Another partition with a backlog may have the same problem, without being an alarm of its own yet.
   const isInDoubt = state.diagnosis?.alarm && partition.lag > 0n && diagnose(narrowed).length === 0;
   return isInDoubt ? <Badge tone="plain">Has a backlog</Badge> : <SubscriptionStatus state={narrowed} />;
 }

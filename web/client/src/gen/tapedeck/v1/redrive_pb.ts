@@ -251,9 +251,10 @@ export const GetRedriveStateResponseSchema: GenMessage<GetRedriveStateResponse> 
   messageDesc(file_tapedeck_v1_redrive, 5);
 
 /**
- * DeadLetterBacklog describes the dead letters that need an operator. A subscription of the
- * dead-letter topic that has no filter is responsible for the letters from its start on. It
- * reports its own backlog and losses, so those letters are left out here.
+ * DeadLetterBacklog describes the dead letters that need an operator. Reading a letter does not
+ * end its wait. Only a push or Pub/Sub subscription of the dead-letter topic that has no filter is
+ * responsible for the letters from its start on. It reports its own backlog and losses, so those
+ * letters are left out here.
  *
  * @generated from message tapedeck.v1.DeadLetterBacklog
  */
@@ -266,7 +267,7 @@ export type DeadLetterBacklog = Message<"tapedeck.v1.DeadLetterBacklog"> & {
   waiting: bigint;
 
   /**
-   * waiting and lost are upper bounds: the topic is compacted, a subscription with a filter
+   * waiting and lost are upper bounds: the topic is compacted, a subscription of it
    * may have handled letters, or, in GetSubscription, other subscriptions share the topic.
    *
    * @generated from field: bool at_most = 2;

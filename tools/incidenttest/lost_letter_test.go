@@ -15,7 +15,8 @@ import (
 )
 
 // loseDeadLetter lets retention delete three dead letters: one that waits, one that was dismissed, and one in a topic
-// that a subscription consumes. Only the first is announced and counted. The tests in deploy check the alerts' rules.
+// that a Pub/Sub subscription consumes. Only the first is announced and counted, although somebody has looked at it.
+// The tests in deploy check the alerts' rules.
 func loseDeadLetter(t *testing.T, s *site) {
 	tapedeck := func(command string) string {
 		t.Helper()
@@ -45,7 +46,7 @@ func loseDeadLetter(t *testing.T, s *site) {
 	for _, name := range []string{consumed, dismissed, waiting} {
 		tapedeck("topic create " + name + ".dead --retention 20s")
 		if name == consumed {
-			tapedeck("subscription create " + name + ".dead/triage")
+			tapedeck("subscription create " + name + ".dead/triage --pubsub-name projects/p/subscriptions/triage")
 		}
 		topic := s.createTopic(t, name)
 		tapedeck("subscription create " + name + "/work --max-attempts 5 --dead-letter-topic " + name + ".dead")
@@ -61,6 +62,8 @@ func loseDeadLetter(t *testing.T, s *site) {
 		switch name {
 		case consumed:
 			tapedeck("sub " + name + ".dead/triage --max 1")
+		case waiting:
+			tapedeck("sub " + name + ".dead/look --create --max 1")
 		case dismissed:
 			tapedeck("dlq dismiss " + name + ".dead --all")
 		}
@@ -75,7 +78,7 @@ func loseDeadLetter(t *testing.T, s *site) {
 	awaitMetric("lost", waiting+".dead", 1)
 	for _, command := range []string{"dlq list " + waiting + ".dead", "dlq redrive " + waiting + ".dead",
 		"subscription get " + waiting + "/work"} {
-		if out := tapedeck(command); !strings.Contains(out, "retention has deleted 1 waiting dead letter,") {
+		if out := tapedeck(command); !strings.Contains(out, "retention has deleted at most 1 waiting dead letter,") {
 			t.Errorf("%s does not report the loss:\n%s", command, out)
 		}
 	}

@@ -32,6 +32,16 @@ func TestNoCommandSilentlyEndsTheCountOfWaitingLetters(t *testing.T) {
 	}
 }
 
+func TestADryRunSaysWhoElseGetsTheCopies(t *testing.T) {
+	t.Parallel()
+	s := withLetters(t, 1)
+	s.ok("x\n", "pub orders")
+	s.ok("", "dlq dismiss dead --all")
+	s.ok("", "subscription skip orders/mail 0/0")
+	s.ok("", "sub dead/look --create --max 2") // waits for the letter
+	s.ok("", "dlq redrive dead --only-failed --dry-run", "Kafka consumer groups")
+}
+
 func TestALimitedListSaysSoAndPrefersWaitingLetters(t *testing.T) {
 	t.Parallel()
 	s := withLetters(t, 300)

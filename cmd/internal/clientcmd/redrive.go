@@ -82,6 +82,9 @@ func previewRedrive(ctx context.Context, cl *client.Client, p *printer, r client
 		}
 		fmt.Fprintf(&text, "\n  %d to %s %s", report.targets[target], receivers, target)
 	}
+	if r.OnlyFailed && len(report.targets) > 0 {
+		p.std.Notef("Kafka consumer groups and fetches use no subscription, so they would get every copy")
+	}
 	if report.count > 0 {
 		fmt.Fprintf(&text, "\nwould skip %d:%s", report.count, report.skippedText())
 	}

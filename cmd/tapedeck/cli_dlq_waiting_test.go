@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// withLetters returns a shell in which the topic dead has dead letters of orders/mail.
-func withLetters(t *testing.T, count int) shell {
+// withWaitingLetters returns a shell in which the topic dead has dead letters of orders/mail.
+func withWaitingLetters(t *testing.T, count int) shell {
 	t.Helper()
 	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	s.ok("", "topic create dead --replicas 1")
@@ -18,7 +18,7 @@ func withLetters(t *testing.T, count int) shell {
 
 func TestNoCommandSilentlyEndsTheCountOfWaitingLetters(t *testing.T) {
 	t.Parallel()
-	s := withLetters(t, 2)
+	s := withWaitingLetters(t, 2)
 	s.ok("", "sub dead/look --create --max 2")
 	s.ok("", "subscription get orders/mail", "waiting letters    at most 2")
 
@@ -34,7 +34,7 @@ func TestNoCommandSilentlyEndsTheCountOfWaitingLetters(t *testing.T) {
 
 func TestADryRunSaysWhoElseGetsTheCopies(t *testing.T) {
 	t.Parallel()
-	s := withLetters(t, 1)
+	s := withWaitingLetters(t, 1)
 	s.ok("x\n", "pub orders")
 	s.ok("", "dlq dismiss dead --all")
 	s.ok("", "subscription skip orders/mail 0/0")
@@ -44,7 +44,7 @@ func TestADryRunSaysWhoElseGetsTheCopies(t *testing.T) {
 
 func TestALimitedListSaysSoAndPrefersWaitingLetters(t *testing.T) {
 	t.Parallel()
-	s := withLetters(t, 300)
+	s := withWaitingLetters(t, 300)
 	s.ok("", "dlq list dead --max 3", "only 3 of 300 waiting letters")
 	s.ok("", "dlq dismiss dead --all")
 	s.ok("new\n", "pub dead --attribute tapedeck.dead-letter.topic=orders")

@@ -31,7 +31,7 @@ func TestDryRunAndDismissal(t *testing.T) {
 	s.ok("", "dlq redrive dead", "sent 0 messages back")
 	s.ok("", "dlq redrive dead 0/1", "sent 1 message back")
 
-	s.ok("", "subscription create dead/triage --pubsub-name projects/p/subscriptions/triage")
+	s.ok("", "subscription create dead/triage --mode shared --pubsub-name projects/p/subscriptions/triage")
 	s.ok("late\n", "pub dead")
 	s.ok("", "subscription get orders/mail", "0, apart from the backlog of dead/triage")
 }

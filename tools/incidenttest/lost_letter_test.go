@@ -46,7 +46,8 @@ func loseDeadLetter(t *testing.T, s *site) {
 	for _, name := range []string{consumed, dismissed, waiting} {
 		tapedeck("topic create " + name + ".dead --retention 20s")
 		if name == consumed {
-			tapedeck("subscription create " + name + ".dead/triage --pubsub-name projects/p/subscriptions/triage")
+			tapedeck("subscription create " + name + ".dead/triage --mode shared " +
+				"--pubsub-name projects/p/subscriptions/triage")
 		}
 		topic := s.createTopic(t, name)
 		tapedeck("subscription create " + name + "/work --max-attempts 5 --dead-letter-topic " + name + ".dead")

@@ -144,6 +144,7 @@ func (l *letterLedger) subscribe() {
 		}
 		isForPubSub := l.coin()
 		if isForPubSub {
+			q.Settings.Mode = model.ModeShared
 			q.Settings.PubSubName = "projects/p/subscriptions/dead-" + q.Name
 		}
 		if l.rand.IntN(3) == 0 {

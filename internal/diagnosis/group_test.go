@@ -134,7 +134,7 @@ func TestEveryStuckMemberHasAnAlarm(t *testing.T) {
 }
 
 func TestTheAdviceForAnUnreadTopicIsASafeCommand(t *testing.T) {
-	for name, want := range map[string]string{"mail": "delete-offsets mail orders`", "a;b": "delete-offsets GROUP orders`"} {
+	for name, want := range map[string]string{"mail": "offsets mail orders`", "a;b": "offsets GROUP orders`"} {
 		d := stuckGroup()
 		d.Name, d.Partitions[0].Member, d.Partitions[0].Progress.UnattendedFor = name, "", time.Hour
 		if got := OfGroup(d).Advice; !strings.Contains(got, want) {

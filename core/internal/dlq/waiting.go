@@ -41,8 +41,8 @@ func consumer(c model.Catalog, t *model.Topic) (ref string, hasOthers bool) {
 	return ref, hasOthers
 }
 
-// isResponsible is true only for consumers that cannot dismiss letters. Any other subscription may just be an operator's
-// look at the topic. It is false with a filter, because the letters that it rejects would be deleted without a report.
+// isResponsible is true only for consumers that cannot dismiss letters. With any other subscription, an operator may
+// only be looking. It is false with a filter, because the letters that it rejects would be deleted without a report.
 func isResponsible(s *model.Subscription) bool {
 	cannotDismiss := s.Alias != "" || s.Settings.Push.URL != ""
 	return cannotDismiss && s.Settings.Filter == "" && !isSnapshot(s)

@@ -88,12 +88,6 @@ func SpareMembers(d *call.GroupDescription) map[string]bool {
 	return spare
 }
 
-// WasBehindAtCommit reports whether a partition had old messages left at its last commit. Their age now would also
-// count the time between two commits.
-func WasBehindAtCommit(d *call.GroupDescription, p *call.GroupPartition) bool {
-	return group{d}.age(p)-p.Progress.UnchangedFor >= BehindAfter
-}
-
 // group is a consumer group under diagnosis.
 type group struct{ *call.GroupDescription }
 
@@ -225,16 +219,7 @@ func (g group) stopped() *Diagnosis {
 	if rebalance := g.endlessRebalance(); rebalance != nil {
 		return rebalance
 	}
-	catchingUp := g.membersCatchingUp()
-	stoppedFor := func(p *call.GroupPartition) time.Duration {
-		d := g.uncommittedFor(p)
-		// A client works through one partition's prefetched records before it turns to the next.
-		if awaitsTurn := catchingUp[p.Member] && d < MaxExcuse; awaitsTurn {
-			return 0
-		}
-		return d
-	}
-	if p, count := g.worst(GroupStuckAfter, stoppedFor); count > 0 {
+	if p, count := g.worst(GroupStuckAfter, g.stoppedFor()); count > 0 {
 		return g.stuck(p, count)
 	}
 	if _, count := g.worst(AlarmAfter, g.unreadFor); count > 0 {
@@ -243,12 +228,38 @@ func (g group) stopped() *Diagnosis {
 	return nil
 }
 
+// stoppedFor returns a function that tells how long a partition has not advanced without an excuse.
+func (g group) stoppedFor() func(*call.GroupPartition) time.Duration {
+	catchingUp := g.membersCatchingUp()
+	return func(p *call.GroupPartition) time.Duration {
+		d := g.uncommittedFor(p)
+		// A client works through one partition's prefetched records before it turns to the next.
+		if awaitsTurn := catchingUp[p.Member] && d < MaxExcuse; awaitsTurn {
+			return 0
+		}
+		return d
+	}
+}
+
+// OfGroupMembers returns an alarm for each member that has a stuck partition.
+func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
+	g, found := group{d}, map[string]*Diagnosis{}
+	stoppedFor := g.stoppedFor()
+	for i := range d.Partitions {
+		if p := &d.Partitions[i]; p.Member != "" && stoppedFor(p) >= GroupStuckAfter {
+			found[p.Member] = g.stuck(p, 1)
+			found[p.Member].Alarm = true
+		}
+	}
+	return found
+}
+
 // membersCatchingUp returns the members that have lately committed old messages of some partition.
 func (g group) membersCatchingUp() map[string]bool {
 	members := map[string]bool{}
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		if p.Member != "" && p.Progress.UnchangedFor < AlarmAfter && WasBehindAtCommit(g.GroupDescription, p) {
+		if p.Member != "" && p.Progress.UnchangedFor < AlarmAfter && g.wasBehindAtCommit(p) {
 			members[p.Member] = true
 		}
 	}
@@ -313,7 +324,8 @@ func (g group) noConsumer() *Diagnosis {
 	if len(g.Members) > 0 {
 		d.Summary = fmt.Sprintf("No member reads partition %d of %s%s, with %s waiting for up to %s.", p.Partition, p.Topic,
 			others(count), FormatMessages(Waiting(p)), FormatDuration(g.age(p)))
-		d.Advice = "Subscribe a consumer to that topic, or delete the group's offsets for it."
+		d.Advice = fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets for it with "+
+			"`tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
 		return d
 	}
 	oldest, _ := g.worst(0, g.age)
@@ -323,37 +335,12 @@ func (g group) noConsumer() *Diagnosis {
 	return d
 }
 
-// trend describes the partitions that were behind at their last commit.
-func (g group) trend() backlogTrend {
-	age := func(p *call.GroupPartition) time.Duration {
-		if p.Offset < 0 || g.isAbandoned(p) || !WasBehindAtCommit(g.GroupDescription, p) {
-			return 0
-		}
-		return g.age(p)
-	}
-	oldest, count := g.worst(BehindAfter, age)
-	if count == 0 {
-		return backlogTrend{}
-	}
-	var measured []*call.GroupPartition
-	for i := range g.Partitions {
-		p := &g.Partitions[i]
-		// A window that begins before the backlog would take the burst that made it for a steady rate.
-		isWithinBacklog := age(p) >= p.Progress.Window+p.Progress.UnchangedFor
-		if age(p) > 0 && isWithinBacklog && p.Backlog.PublishedKnown {
-			measured = append(measured, p)
-		}
-	}
-	flow := commitFlow(measured)
-	return backlogTrend{partitions: count, age: age(oldest), all: flow, steady: flow, undelivered: flow.Backlog}
-}
-
 func (g group) behind() *Diagnosis {
 	t := g.trend()
 	if t.partitions == 0 {
 		return nil
 	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(g.lag())}
+	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(FormatMessages(g.lag()))}
 	if t.all.Window == 0 {
 		d.Summary += "; its rates are still being measured."
 		return d
@@ -369,7 +356,8 @@ func (g group) fallingBehind() *Diagnosis {
 		return nil
 	}
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates()}
-	d.Summary = "The consumers are too slow, " + t.describe(g.lag()) + ": " + d.Rates.Describe("committed") + "."
+	d.Summary = "The consumers are too slow, " + t.describe(FormatMessages(g.lag())) + ": " +
+		d.Rates.Describe("committed") + "."
 	d.Advice = "Add consumers, or speed up the handler."
 	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
 		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."
@@ -377,22 +365,6 @@ func (g group) fallingBehind() *Diagnosis {
 		d.Advice = "Each partition has its own consumer already: add partitions, or speed up the handler."
 	}
 	return d
-}
-
-// commitFlow adds up partitions, each of which has its own window. Their counts are scaled to the longest.
-func commitFlow(partitions []*call.GroupPartition) Flow {
-	var flow Flow
-	for _, p := range partitions {
-		flow.Window = max(flow.Window, p.Progress.Window)
-	}
-	for _, p := range partitions {
-		scale := flow.Window.Seconds() / p.Progress.Window.Seconds()
-		committed := p.Gaps.Count(p.LagStart()-model.Offset(p.Progress.Advanced), p.LagStart())
-		flow.Acked += uint64(float64(committed) * scale)
-		flow.Published += uint64(float64(p.Backlog.Published) * scale)
-		flow.Backlog += Waiting(p)
-	}
-	return flow
 }
 
 // unmeasured finds a partition that may have a problem which its commits do not show.

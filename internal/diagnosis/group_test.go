@@ -84,6 +84,9 @@ func TestOfGroup(t *testing.T) {
 		{"no commit of messages that are known to wait", func(_ *description, p *partition) {
 			p.Offset, p.Backlog.Start = call.NoOffset, 90
 		}, Stuck, true, "has no committed offset on mail-1 at /10.0.0.7, although 10 messages from offset 90 on"},
+		{"a loss", func(d *description, p *partition) {
+			p.LogStart, d.Losses = 100, call.LostMessages{Count: 98, AtMost: true}
+		}, Lost, true, "(at most 98 messages in the partitions that had a committed offset)"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
 			"could not be read"},
 		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,
@@ -115,6 +118,27 @@ func TestSpareMembers(t *testing.T) {
 			Members: []call.GroupMember{{ID: "a", Assignment: c.assignment}, {ID: "b"}}}
 		if got := SpareMembers(d); !maps.Equal(got, c.want) {
 			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}
+
+func TestEveryStuckMemberHasAnAlarm(t *testing.T) {
+	d := stuckGroup()
+	second, healthy := d.Partitions[0], d.Partitions[0]
+	second.Member, second.Progress.UnchangedFor = "mail-2", GroupStuckAfter
+	healthy.Member, healthy.Offset = "mail-3", 100
+	d.Partitions = append(d.Partitions, second, healthy)
+	if found := OfGroupMembers(d); len(found) != 2 || found["mail-2"] == nil || !found["mail-2"].Alarm {
+		t.Errorf("got %v", found)
+	}
+}
+
+func TestTheAdviceForAnUnreadTopicIsASafeCommand(t *testing.T) {
+	for name, want := range map[string]string{"mail": "offsets mail orders`", "a;b": "offsets GROUP orders`"} {
+		d := stuckGroup()
+		d.Name, d.Partitions[0].Member, d.Partitions[0].Progress.UnattendedFor = name, "", time.Hour
+		if got := OfGroup(d).Advice; !strings.Contains(got, want) {
+			t.Errorf("%s: %s", name, got)
 		}
 	}
 }

@@ -99,7 +99,15 @@ func TestOutcomes(t *testing.T) {
 		}, Retrying, false, "Lately"},
 		"a nightly consumer": {func(s *sample) { s.runsNightly(23 * time.Hour) }, NoConsumer, false,
 			"25h that they may wait"},
+		"a filter": {func(s *sample) { s.runsNightly(25 * time.Hour); s.MayOvercount = true }, NoConsumer, true,
+			"with at most 100 messages waiting"},
 		"it misses a night": {func(s *sample) { s.runsNightly(25 * time.Hour) }, NoConsumer, true, "Start a consumer"},
+		"it has left a delayed message": {func(s *sample) { s.runsNightly(time.Hour); s.p.Health.Deferred = true },
+			NoConsumer, false, "25h that they may wait"},
+		"it delays everything": {func(s *sample) {
+			s.stops(5 * time.Minute)
+			s.Subscription.Settings.MaxBacklogWait, s.p.Health.Deferred = 25*time.Hour, true
+		}, Delayed, true, "keeps asking for a delay"},
 		"it works for too long": {func(s *sample) {
 			s.Subscription.Settings.MaxBacklogWait = time.Minute
 			s.flows(90, 30)
@@ -171,5 +179,29 @@ func TestASkipIsSuggestedOnlyWhileOtherHandlersEnd(t *testing.T) {
 		if d := Of(&s.GetSubscriptionResult); d.Cause != Hung || strings.Contains(d.Advice, "skip") != othersEnd {
 			t.Errorf("%s %s", d.Summary, d.Advice)
 		}
+	}
+}
+
+func TestEveryStoppedPartitionAndItsMemberHaveAnAlarm(t *testing.T) {
+	s := newSample()
+	s.fails(9, time.Hour, "")
+	second := &s.Partitions[0]
+	*second = *s.p
+	second.Partition, second.Health.Failed.Member, second.Health.Failed.For = 0, "worker-8", time.Minute
+	s.Description.Members = append(s.Description.Members, call.MemberState{ID: "worker-8"}, call.MemberState{ID: "idle"})
+	if found := OfPartitions(&s.GetSubscriptionResult); len(found) != 2 || found[0].Cause != Stuck || !found[0].Alarm {
+		t.Errorf("the partitions have %v", found)
+	}
+	if found := OfMembers(&s.GetSubscriptionResult); len(found) != 2 || found["worker-8"] == nil {
+		t.Errorf("the members have %v", found)
+	}
+}
+
+func TestAMemberThatDelaysEverythingHasAnAlarm(t *testing.T) {
+	s := newSample()
+	s.stops(5 * time.Minute)
+	s.Subscription.Settings.Mode, s.p.Owner, s.p.Health.Deferred = model.ModeShared, "", true
+	if d := OfMembers(&s.GetSubscriptionResult)["worker-7"]; d == nil || d.Cause != Delayed {
+		t.Errorf("got %v", d)
 	}
 }

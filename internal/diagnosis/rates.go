@@ -23,10 +23,19 @@ type Flow struct {
 	Window           time.Duration
 	Acked, Published uint64
 	Backlog          uint64
+	// LongGrowth is that of the backlog during the long window, in the partitions that were behind throughout.
+	LongGrowth float64
 }
 
-// IsGrowing reports whether the backlog has grown by more than chance.
-func (f Flow) IsGrowing() bool { return f.Published >= f.Acked+minMessages }
+// IsGrowing reports whether the backlog has grown by more than chance, and still grows.
+func (f Flow) IsGrowing() bool {
+	return f.Published > f.Acked && max(float64(f.Published-f.Acked), f.LongGrowth) >= minMessages
+}
+
+// growth returns how many more messages were published than handled.
+func growth(handled call.Advance, published uint64, per time.Duration) float64 {
+	return float64(published)*handled.Window.Seconds()/per.Seconds() - float64(handled.Count)
+}
 
 // Rates returns the rates of a flow whose Window is not 0.
 func (f Flow) Rates() *Rates {
@@ -64,8 +73,8 @@ func (t backlogTrend) isBad(stuckAfter time.Duration) bool {
 	return t.steady.IsGrowing() || isChronic
 }
 
-func (t backlogTrend) describe(backlog uint64) string {
-	return fmt.Sprintf("%s and %s behind", FormatMessages(backlog), FormatDuration(t.age))
+func (t backlogTrend) describe(backlog string) string {
+	return fmt.Sprintf("%s and %s behind", backlog, FormatDuration(t.age))
 }
 
 func (s *subject) trend() backlogTrend {
@@ -79,16 +88,17 @@ func (s *subject) trend() backlogTrend {
 	if count == 0 || s.isUnattended() || s.isWaitingToPush() {
 		return backlogTrend{}
 	}
-	t := backlogTrend{partitions: count, age: age(oldest), all: Flow{Window: s.health.Window}}
+	empty := Flow{Window: s.health.Window}
+	t := backlogTrend{partitions: count, age: age(oldest), all: empty, steady: empty}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		if !p.PublishedKnown || s.isDeferred(p) {
 			continue
 		}
-		t.all.add(p)
+		t.all.add(p, s.age(p))
 		t.returned += p.Health.Returned
 		if !s.isHeldUp(p) {
-			t.steady.add(p)
+			t.steady.add(p, s.age(p))
 		}
 		t.undelivered += backlogOf(p) - min(backlogOf(p), p.Leased)
 	}
@@ -130,11 +140,12 @@ func (s *subject) overdue() *Diagnosis {
 }
 
 func (s *subject) tooSlow(t backlogTrend) *Diagnosis {
+	backlog := s.formatBacklog(s.backlog)
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates(), Advice: s.speedAdvice(t.partitions)}
-	d.Summary = "The consumers are too slow, " + t.describe(s.backlog) + ": " + d.Rates.Describe("acked") + "."
+	d.Summary = "The consumers are too slow, " + t.describe(backlog) + ": " + d.Rates.Describe("acked") + "."
 	if t.returned > t.all.Acked {
 		d.Summary = fmt.Sprintf("Retries slow the subscription, which is %s: %d deliveries failed in the last %s, while %s.",
-			t.describe(s.backlog), t.returned, FormatDuration(t.all.Window), d.Rates.Describe("acked"))
+			t.describe(backlog), t.returned, FormatDuration(t.all.Window), d.Rates.Describe("acked"))
 		d.Advice = "Find out why messages fail or pass the ack deadline. More consumers may not help."
 	}
 	return d
@@ -146,7 +157,8 @@ func (s *subject) behind() *Diagnosis {
 	if t.partitions == 0 {
 		return nil
 	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The subscription is " + t.describe(s.backlog)}
+	backlog := s.formatBacklog(s.backlog)
+	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The subscription is " + t.describe(backlog)}
 	if t.all.Backlog == 0 {
 		d.Summary += "; its rates are still being measured."
 		return d
@@ -156,7 +168,7 @@ func (s *subject) behind() *Diagnosis {
 	return d
 }
 
-func (f *Flow) add(p *call.SubscriptionPartition) {
+func (f *Flow) add(p *call.SubscriptionPartition, age time.Duration) {
 	f.Acked += p.Health.Completed
 	published := p.Published
 	if p.Health.Deferred {
@@ -164,6 +176,9 @@ func (f *Flow) add(p *call.SubscriptionPartition) {
 	}
 	f.Published += published
 	f.Backlog += backlogOf(p)
+	if age >= p.Progress.Long.Window {
+		f.LongGrowth += growth(p.Progress.Long, published, f.Window)
+	}
 }
 
 // isDeferred reports whether a partition is behind only because its consumer has asked for delays.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // This file judges whether the oldest waiting work gets older without progress.
@@ -21,17 +22,56 @@ func (s *subject) stopped() *Diagnosis {
 	if p, count := s.worst(s.stuckAfter, s.heldFor); count > 0 {
 		return s.hung(p, count)
 	}
-	p, count := s.worst(0, func(p *call.SubscriptionPartition) time.Duration {
-		lasted, allowed := s.standstill(p)
-		if lasted < max(allowed, s.settings.MaxBacklogWait) {
-			return 0
-		}
-		return lasted
-	})
+	p, count := s.worst(0, s.excessiveStandstill)
 	if p == nil {
 		return nil
 	}
 	return s.explainStandstill(p, count)
+}
+
+// stoppedIn is like stopped, for one partition.
+func (s *subject) stoppedIn(p *call.SubscriptionPartition) *Diagnosis {
+	switch {
+	case backlogOf(p) == 0:
+		return nil
+	case s.failingFor(p) >= s.alarmAfter:
+		return s.stuck(p, 1)
+	case s.heldFor(p) >= s.stuckAfter:
+		return s.hung(p, 1)
+	case s.excessiveStandstill(p) > 0:
+		return s.explainStandstill(p, 1)
+	}
+	return nil
+}
+
+// OfPartitions returns an alarm for each partition in which work has stopped. The subscription then has an alarm too.
+func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis {
+	s := newSubject(r)
+	if s.health.Pause.Paused || !s.health.Known() {
+		return nil
+	}
+	found := map[model.Partition]*Diagnosis{}
+	for i := range s.Partitions {
+		if d := s.stoppedIn(&s.Partitions[i]); d != nil {
+			d.Alarm = true
+			found[s.Partitions[i].Partition] = d
+		}
+	}
+	return found
+}
+
+// excessiveStandstill returns 0 while a standstill is allowed.
+func (s *subject) excessiveStandstill(p *call.SubscriptionPartition) time.Duration {
+	lasted, allowed := s.standstill(p)
+	// The declared wait excuses a consumer that is absent or slow, but not one that gives its messages back.
+	givesBack := !s.isAbandoned() && (p.Health.Deferred || p.Health.Failed.For > 0)
+	if !givesBack {
+		allowed = max(allowed, s.settings.MaxBacklogWait)
+	}
+	if lasted < allowed {
+		return 0
+	}
+	return lasted
 }
 
 // failingFor returns how long one message has been failing again and again, unless its handler now hangs or is gone.
@@ -90,7 +130,7 @@ func (s *subject) explainStandstill(p *call.SubscriptionPartition, count int) *D
 	lasted, _ := s.standstill(p)
 	d := &Diagnosis{Duration: lasted, Member: p.Owner}
 	d.Summary = fmt.Sprintf("Partition %d%s has not advanced for %s, with %s waiting", p.Partition, others(count),
-		FormatDuration(lasted), FormatMessages(backlogOf(p)))
+		FormatDuration(lasted), s.formatBacklog(backlogOf(p)))
 	limit, holder := s.stoppedByLimit(), s.member(p.Health.Running.Member)
 	switch {
 	case p.Health.Deferred:

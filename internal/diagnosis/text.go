@@ -34,6 +34,16 @@ func FormatMessages(n uint64) string {
 	return fmt.Sprintf("%d messages", n)
 }
 
+func formatBound(n uint64, atMost bool) string {
+	if atMost {
+		return "at most " + FormatMessages(n)
+	}
+	return FormatMessages(n)
+}
+
+// formatBacklog returns a count of unacknowledged offsets, which need not all have a message for the subscription.
+func (s *subject) formatBacklog(n uint64) string { return formatBound(n, s.MayOvercount) }
+
 func formatRate(perSecond float64) string {
 	if perSecond >= 10 || perSecond == 0 {
 		return strconv.FormatFloat(perSecond, 'f', 0, 64)
@@ -63,6 +73,17 @@ func on(member model.MemberID) string {
 func oneLine(text string) string {
 	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
 	return strings.Join(strings.FieldsFunc(text, isSeparator), " ")
+}
+
+// groupArgument returns a group's name, or a placeholder if a shell would not take it literally.
+func groupArgument(name string) string {
+	isSpecial := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
+	}
+	if name == "" || name[0] == '-' || strings.ContainsFunc(name, isSpecial) {
+		return "GROUP"
+	}
+	return name
 }
 
 func sentence(text string) string {

@@ -166,7 +166,7 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		} else if s.GetDiagnosis().GetAlarm() && partitionDiagnosis(s.GetDiagnosis(), x) != "" {
 			state = stateAlarm
 		} else if x.GetOldestUnackedAge().AsDuration() >= diagnosis.BehindAfter {
-			state = "behind" // a diagnosis names only the worst partition
+			state = "behind"
 		}
 		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),
 			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state,
@@ -211,7 +211,10 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 		} else if m.GetDiagnosis().GetAlarm() {
 			state = stateAlarm
 		}
-		finding := memberDiagnosis(cmp.Or(m.GetDiagnosis(), s.GetDiagnosis()), m.GetId(), m.GetSpare())
+		finding := memberDiagnosis(s.GetDiagnosis(), m.GetId(), m.GetSpare())
+		if own := m.GetDiagnosis(); own != nil {
+			finding = causeText(own)
+		}
 		rows = append(rows, []any{m.GetId(), moment(m.GetLastSeen()), m.GetLeased(), state,
 			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]"), finding, m.GetAddress(), m.GetPrincipal(), m.GetClientVersion()})
 	}
@@ -322,6 +325,9 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 	return c.apply(p.std, p, "subscription "+c.Ref,
 		func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
 		func() (proto.Message, error) {
+			if req.DeadLetterTopic != nil {
+				defer watchLetters(ctx, cl, p.std, c.Ref)()
+			}
 			resp, err := cl.UpdateSubscription(ctx, req)
 			if err == nil {
 				warn(p.std, resp.GetWarnings())
@@ -356,6 +362,7 @@ type subscriptionDeleteCmd struct {
 
 // run deletes the subscription.
 func (c *subscriptionDeleteCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	defer watchLetters(ctx, cl, p.std, c.Ref)()
 	if err := cl.DeleteSubscription(ctx, c.Ref); err != nil {
 		return err
 	}

@@ -138,11 +138,19 @@ func (s groupService) SetGroupOffsets(ctx context.Context, req *tapedeckv1.SetGr
 }
 
 func toCommit(req *tapedeckv1.SetGroupOffsetsRequest, t *model.Topic) (*call.CommitOffsets, *model.Error) {
-	if len(req.GetOffsets()) == 0 {
+	commit := &call.CommitOffsets{Delete: req.GetClear()}
+	commit.Group, commit.Generation = req.GetGroup(), -1
+	switch hasOffsets := len(req.GetOffsets()) > 0; {
+	case commit.Delete && hasOffsets:
+		return nil, model.Invalid("offsets", "must be empty with clear")
+	case commit.Delete:
+		for p := range t.Partitions {
+			commit.Offsets = append(commit.Offsets,
+				call.GroupOffset{Topic: t.Name, TopicID: t.ID, Partition: model.Partition(p)})
+		}
+	case !hasOffsets:
 		return nil, model.Invalid("offsets", "is empty; name at least one partition")
 	}
-	commit := &call.CommitOffsets{}
-	commit.Group, commit.Generation = req.GetGroup(), -1
 	named := map[uint32]bool{}
 	for _, o := range req.GetOffsets() {
 		switch partition := o.GetPartition(); {
@@ -183,10 +191,18 @@ func encodeGroup(d *call.GroupDescription, found diagnosis.Diagnosis) *tapedeckv
 		group.Losses = fromLostMessages(d.Losses)
 	}
 	out := &tapedeckv1.GetGroupResponse{Group: group}
-	spare := diagnosis.SpareMembers(d)
+	spare, byMember := diagnosis.SpareMembers(d), diagnosis.OfGroupMembers(d)
+	if found.Alarm {
+		byMember[string(found.Member)] = &found
+	}
 	for _, m := range d.Members {
-		out.Members = append(out.Members, &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance),
-			ClientId: text(m.ClientID), Host: text(m.Host), Spare: spare[m.ID]})
+		row := &tapedeckv1.GroupMember{Id: text(m.ID), InstanceId: text(m.Instance), ClientId: text(m.ClientID),
+			Host: text(m.Host), Spare: spare[m.ID]}
+		if alarm := byMember[m.ID]; alarm != nil {
+			row.Diagnosis = fromDiagnosis(*alarm)
+			row.Diagnosis.Member = row.Id
+		}
+		out.Members = append(out.Members, row)
 	}
 	for _, p := range listedPartitions(d) {
 		row := &tapedeckv1.GroupPartition{Topic: p.Topic, Partition: uint32(p.Partition), Member: text(p.Member)}

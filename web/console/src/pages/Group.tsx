@@ -112,7 +112,7 @@ function Summary({ state: { group, members, partitions } }: Props) {
           ],
           Partitions: [count(partitions.length), `In ${plural(topics.size, "topic")}`],
           Generation: [count(group?.generation ?? 0), "Rises with each rebalance"],
-          ...(group?.losses && { "Lost to retention": lossStat(group.losses) }),
+          ...(group?.losses && { "Lost to retention in committed partitions": lossStat(group.losses) }),
         }}
       />
     </>
@@ -137,6 +137,11 @@ function Members({ state }: Props) {
                 {member.instanceId && (
                   <span className="chip plain" title={member.instanceId}>
                     static
+                  </span>
+                )}
+                {member.diagnosis && (
+                  <span className="chip bad" title={escapeControls(member.diagnosis.summary)}>
+                    {findingOf(member.diagnosis).label}
                   </span>
                 )}
                 {member.spare && (

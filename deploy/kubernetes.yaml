@@ -34,6 +34,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: tapedeck
+  labels: {app.kubernetes.io/component: tapedeck}
 spec:
   serviceName: tapedeck-peers
   replicas: 3
@@ -41,6 +42,7 @@ spec:
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels: {app.kubernetes.io/name: tapedeck}
   template:
@@ -52,16 +54,18 @@ spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: tapedeck}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: tapedeck
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -109,6 +113,8 @@ spec:
             httpGet: {path: /readyz, port: api, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # The chart reads the message to learn that a node was removed from the cluster.
+          terminationMessagePolicy: FallbackToLogsOnError
           resources:
             limits:
               memory: 2Gi
@@ -117,8 +123,10 @@ spec:
               memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/tapedeck}
             - {name: secrets, mountPath: /etc/tapedeck, readOnly: true}

@@ -5,8 +5,12 @@ imagePullSecrets: []
 # The number of nodes. Each needs a worker of its own, and a certificate in the Secret.
 replicas: 3
 
+# The name of the StatefulSet, the Service and the Secret. It cannot change after the installation.
+# Empty: the name of the release, or RELEASE-tapedeck if the chart is a dependency of another.
+fullnameOverride: ""
+
 # An existing Secret with ca.crt, node-POD.crt and node-POD.key for each pod, admin.token and monitor.token.
-# Empty: the name of the release.
+# Empty: the name above.
 secretName: ""
 # An optional Secret of the type kubernetes.io/tls, for clients that dial its host names.
 publicCertificateSecretName: ""
@@ -48,3 +52,15 @@ automountServiceAccountToken: false
 
 nodeSelector: {}
 tolerations: []
+podAnnotations: {}
+serviceAnnotations: {}
+
+# Each field that you set replaces the chart's field of that name; kubernetes.yaml shows those.
+affinity: {} # podAntiAffinity keeps the pods on different workers
+securityContext: {}
+podSecurityContext:
+  fsGroup: 10001 # null on OpenShift, which assigns the group
+
+# Overrides for an upgrade that the chart refuses. Each works in one revision of the release, which the refusal names.
+repairInRevision: 0 # upgrade although pods are down, and restart none
+shrinkInRevision: 0 # lower replicas although the pods do not show that their nodes were removed

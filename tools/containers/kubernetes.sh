@@ -160,7 +160,7 @@ kubernetes_start() {
 	step "install the chart with the last release, under the restricted Pod Security Standard"
 	kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 	for n in "${nodes[@]}"; do
-		kubectl label node "n$n" "topology.kubernetes.io/zone=zone-$n"
+		kubectl label node "n$n" "topology.kubernetes.io/zone=ZONE-$n"
 	done
 	cp -R "$checkout/deploy/chart" .
 	eval "$(documented Kubernetes 1)"
@@ -182,7 +182,7 @@ kubernetes_upgrade() {
 	has_restart_counts '0 0 0' || fail "containers restarted: $(restart_counts)"
 }
 
-has_three_racks() { [ "$(tapedeck node list | grep -o 'zone-[0-9]' | sort -u | wc -l)" = 3 ]; }
+has_three_racks() { [ "$(tapedeck node list | grep -o 'ZONE-[0-9]' | sort -u | wc -l)" = 3 ]; }
 
 kubernetes_options() {
 	step "check the racks and the listeners"
@@ -215,6 +215,19 @@ kubernetes_evict() {
 	kubectl delete pods --selector app.kubernetes.io/name=tapedeck
 	await kubectl wait --for condition=Ready pod/tapedeck-{0,1,2}
 	check_cluster
+}
+
+kubernetes_other_user() {
+	step "run as another user and group, as OpenShift does"
+	helm upgrade tapedeck ./chart --reuse-values --set podSecurityContext.runAsUser=1000660000,podSecurityContext.fsGroup=1000660000
+	await_rollout
+	check_cluster
+}
+
+kubernetes_uninstall() {
+	step "uninstall"
+	helm uninstall tapedeck --cascade foreground --wait --timeout 3m
+	[ -z "$(restart_counts)" ] || fail "pods remain"
 }
 
 kubernetes_forward() {
@@ -255,4 +268,6 @@ test_kubernetes() {
 	kubernetes_evict
 	kubernetes_forward
 	kubernetes_service
+	kubernetes_other_user
+	kubernetes_uninstall
 }

@@ -1,10 +1,11 @@
 {{- if .Values.disruptionBudget.enabled -}}
+{{- $name := include "tapedeck.name" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "tapedeck.selector" . }}
+    matchLabels: {{ include "tapedeck.selector" $name }}
 {{- end }}

@@ -1,36 +1,57 @@
 {{- if .Values.prometheus.enabled -}}
+{{- $name := include "tapedeck.name" . -}}
+{{- $secretName := .Values.secretName | default $name -}}
+{{- $job := printf "tapedeck/%s/%s" .Release.Namespace $name -}}
+{{- /*
+A node's token file can have several lines and comments, but the Operator sends the whole value, with any newline.
+Such a file's first token is copied to a Secret of its own.
+*/ -}}
+{{- $tokenSecretName := $secretName -}}
+{{- $tokenFile := dig "data" "monitor.token" "" (lookup "v1" "Secret" .Release.Namespace $secretName) | b64dec -}}
+{{- $token := regexFind `(?m)^\s*[^#\s].*` $tokenFile | trim -}}
+{{- if ne $token $tokenFile -}}
+{{- $tokenSecretName = printf "%s-scrape-token" $name -}}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $tokenSecretName }}
+data:
+  monitor.token: {{ b64enc $token | quote }}
+---
+{{ end -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{ toJson .Values.prometheus.labels }}
 spec:
   selector:
-    matchLabels: {{ include "tapedeck.selector" . }}
+    matchLabels: {{ include "tapedeck.selector" $name }}
   podMetricsEndpoints:
     - port: api
       scheme: https
       interval: 15s
       tlsConfig:
         # Prometheus dials a pod's IP address. Every node's certificate has the name of the Service.
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ $name }}.{{ .Release.Namespace }}.svc
         ca:
-          secret: {name: {{ include "tapedeck.secretName" . }}, key: ca.crt}
+          secret: {name: {{ $secretName }}, key: ca.crt}
       authorization:
-        credentials: {name: {{ include "tapedeck.secretName" . }}, key: monitor.token}
+        credentials: {name: {{ $tokenSecretName }}, key: monitor.token}
       relabelings:
         # The alerts need one job per cluster, with "tapedeck" in its name, and instances that outlast a restart.
-        - {targetLabel: job, replacement: tapedeck/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {targetLabel: job, replacement: {{ $job }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- with .Values.prometheus.rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ $name }}
   labels: {{ toJson $.Values.prometheus.labels }}
 spec:
-  {{- nindent 2 . }}
+  {{- /* With the job's name, the alert also fires if the pods have never run, and beside another cluster. */}}
+  {{- replace `absent(up{job=~".*tapedeck.*"})` (printf "absent(up{job=%q})" $job) . | nindent 2 }}
 {{- end }}
 {{- else if .Values.prometheus.rules }}
 {{- fail "prometheus.rules needs prometheus.enabled" }}

@@ -1,20 +1,25 @@
+{{- $name := include "tapedeck.name" . -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ $name }}-peers
 spec:
   clusterIP: None
   # Nodes must resolve each other before they can become ready.
   publishNotReadyAddresses: true
-  selector: {{ include "tapedeck.selector" . }}
+  selector: {{ include "tapedeck.selector" $name }}
   ports:
     {{- include "tapedeck.servicePorts" . | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  {{- with .Values.serviceAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
-  selector: {{ include "tapedeck.selector" . }}
+  selector: {{ include "tapedeck.selector" $name }}
   ports:
     {{- include "tapedeck.servicePorts" . | nindent 4 }}

@@ -1,29 +1,39 @@
+{{- include "tapedeck.check" . -}}
+{{- $name := include "tapedeck.name" . -}}
+{{- $secretName := .Values.secretName | default $name -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  labels: {app.kubernetes.io/component: {{ .Chart.Name }}}
 spec:
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
   # One pod cannot become ready alone, so OrderedReady would never start the second.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  {{- if include "tapedeck.isRepair" . }}
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  {{- end }}
   selector:
-    matchLabels: {{ include "tapedeck.selector" . }}
+    matchLabels: {{ include "tapedeck.selector" $name }}
   template:
     metadata:
-      labels: {{ include "tapedeck.selector" . }}
+      labels: {{ include "tapedeck.selector" $name }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       # Service links would define TAPEDECK_* variables, the prefix from which flags are read.
       enableServiceLinks: false
       automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        {{- include "tapedeck.overlay" (list (include "tapedeck.podSecurityContext" .) .Values.podSecurityContext) | nindent 8 }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ . }}
       {{- end }}
@@ -40,17 +50,13 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ include "tapedeck.selector" . }}
+        {{- include "tapedeck.overlay" (list (include "tapedeck.affinity" $name) .Values.affinity) | nindent 8 }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: {{ include "tapedeck.selector" . }}
+            matchLabels: {{ include "tapedeck.selector" $name }}
       containers:
         - name: tapedeck
           image: {{ .Values.image }}
@@ -61,7 +67,7 @@ spec:
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
-            - {name: DOMAIN, value: {{ .Release.Name }}-peers.$(NAMESPACE).svc}
+            - {name: DOMAIN, value: {{ $name }}-peers.$(NAMESPACE).svc}
             {{- if .Values.racksFromZones }}
             - name: ZONE
               valueFrom:
@@ -76,7 +82,7 @@ spec:
             - --data=/var/lib/tapedeck/data
             - --listen=:7070
             {{- range until (int .Values.replicas) }}
-            - --peers={{ $.Release.Name }}-{{ . }}={{ $.Release.Name }}-{{ . }}.$(DOMAIN):7070
+            - --peers={{ $name }}-{{ . }}={{ $name }}-{{ . }}.$(DOMAIN):7070
             {{- end }}
             - --tls-ca=/etc/tapedeck/ca.crt
             - --tls-cert=/etc/tapedeck/node-$(POD).crt
@@ -119,12 +125,12 @@ spec:
             httpGet: {path: /readyz, port: api, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # The chart reads the message to learn that a node was removed from the cluster.
+          terminationMessagePolicy: FallbackToLogsOnError
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            {{- include "tapedeck.overlay" (list (include "tapedeck.securityContext" .) .Values.securityContext) | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/tapedeck}
             - {name: secrets, mountPath: /etc/tapedeck, readOnly: true}
@@ -133,7 +139,7 @@ spec:
             {{- end }}
       volumes:
         - name: secrets
-          secret: {secretName: {{ include "tapedeck.secretName" . }}, defaultMode: 0440}
+          secret: {secretName: {{ $secretName }}, defaultMode: 0440}
         {{- with .Values.publicCertificateSecretName }}
         - name: public-certificate
           secret: {secretName: {{ . }}, defaultMode: 0440}

@@ -1,0 +1,99 @@
+{{/*
+These checks refuse an upgrade that would cost a quorum. They run while Helm renders the chart, so a refusal changes
+nothing. They are no hooks, which would need a pod of their own in a cluster that may be unable to start one.
+An override names a revision, so that --reuse-values does not carry it into the next upgrade.
+*/}}
+
+{{- define "tapedeck.isRepair" -}}
+{{- if eq (int .Values.repairInRevision) .Release.Revision }}true{{ end }}
+{{- end }}
+
+{{- define "tapedeck.check" -}}
+{{- $name := include "tapedeck.name" . }}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+  {{- fail "enabled=false works only as the condition of this dependency in the parent's Chart.yaml" }}
+{{- end }}
+{{- if gt (len $name) 52 }}
+  {{- fail (printf "the name %s has more than 52 characters, too many for its pods' labels; set fullnameOverride" $name) }}
+{{- end }}
+{{- $installedName := include "tapedeck.installedName" . | default $name }}
+{{- if ne $installedName $name }}
+  {{- fail (printf "renaming %s to %s would replace the cluster with an empty one; set fullnameOverride=%[1]s" $installedName $name) }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- if ne (int $.Values.shrinkInRevision) $.Release.Revision }}
+    {{- include "tapedeck.checkRemovals" (list $ .) }}
+  {{- end }}
+  {{- if not (include "tapedeck.isRepair" $) }}
+    {{- include "tapedeck.checkReadiness" (list $ .) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a list of the context and the StatefulSet. It fails if a pod that is dropped may still be a member. */}}
+{{- define "tapedeck.checkRemovals" -}}
+{{- $root := first . }}
+{{- $set := last . }}
+{{- $name := $set.metadata.name }}
+{{- /* The peers keep the cluster's size while kubectl scale has stopped its pods. */}}
+{{- $peers := 0 }}
+{{- range (first $set.spec.template.spec.containers).args }}
+  {{- if hasPrefix (printf "--peers=%s-" $name) . }}
+    {{- $peers = add1 $peers }}
+  {{- end }}
+{{- end }}
+{{- $size := int (max $peers $set.spec.replicas) }}
+{{- $members := list }}
+{{- range untilStep (int $root.Values.replicas) $size 1 }}
+  {{- $podName := printf "%s-%d" $name . }}
+  {{- if not (include "tapedeck.wasRemoved" (lookup "v1" "Pod" $root.Release.Namespace $podName)) }}
+    {{- $members = append $members $podName }}
+  {{- end }}
+{{- end }}
+{{- if $members }}
+  {{- fail (join "\n" (list
+    (printf "replicas would fall from %d to %d, but the cluster may still need %s." $size (int $root.Values.replicas) (join ", " $members))
+    (printf "To keep them, use --reuse-values or set replicas=%d." $size)
+    "To drop them, first run tapedeck node drain and tapedeck node remove for each, and wait until their containers exit."
+    (printf "If tapedeck node list no longer shows them, set shrinkInRevision=%d." $root.Release.Revision))) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a pod. A removed node exits at every start, and the end of its log is the termination message. */}}
+{{- define "tapedeck.wasRemoved" -}}
+{{- range dig "status" "containerStatuses" list . }}
+  {{- $exit := .state.terminated | default (dig "lastState" "terminated" dict .) }}
+  {{- $saysRemoved := contains "this node was removed from the cluster" ($exit.message | default "") }}
+  {{- if and (eq .name "tapedeck") (not .ready) $saysRemoved }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a list of the context and the StatefulSet. It fails if the rollout could stop a pod while another is down. */}}
+{{- define "tapedeck.checkReadiness" -}}
+{{- $root := first . }}
+{{- $set := last . }}
+{{- /* The last pod may be down: Kubernetes replaces it first, and waits for it. It ignores the lower ones meanwhile. */}}
+{{- $last := sub (min $set.spec.replicas $root.Values.replicas) 1 }}
+{{- $down := list }}
+{{- range untilStep 0 (int $last) 1 }}
+  {{- $podName := printf "%s-%d" $set.metadata.name . }}
+  {{- if not (include "tapedeck.isReady" (lookup "v1" "Pod" $root.Release.Namespace $podName)) }}
+    {{- $down = append $down $podName }}
+  {{- end }}
+{{- end }}
+{{- if $down }}
+  {{- $override := printf "repairInRevision=%d" $root.Release.Revision }}
+  {{- fail (join "\n" (list
+    (printf "not ready: %s. Restarting another pod now could cost a quorum, so wait until all are ready." (join ", " $down))
+    (printf "If this upgrade is the repair, set %s. It then restarts no pod, and you delete the failing ones." $override))) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a pod. One that is being deleted stays ready until its probe fails. */}}
+{{- define "tapedeck.isReady" -}}
+{{- if not (dig "metadata" "deletionTimestamp" "" .) }}
+  {{- range dig "status" "conditions" list . }}
+    {{- if and (eq .type "Ready") (eq .status "True") }}true{{ end }}
+  {{- end }}
+{{- end }}
+{{- end }}

@@ -10,6 +10,16 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           runbook: docs/operations/runbook.md#tapedecknodedown
+      - alert: TapedeckNoTargets
+        # Service discovery drops a pod that is pending or gone, so its up is missing rather than 0.
+        expr: >-
+          (group by (job) (last_over_time(up{job=~".*tapedeck.*"}[1d])) unless group by (job) (up{job=~".*tapedeck.*"}))
+          or absent(up{job=~".*tapedeck.*"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus finds no node of {{ or $labels.job "any Tapedeck cluster" }}'
+          runbook: docs/operations/runbook.md#tapedecknotargets
       - alert: TapedeckPeerUnreachable
         expr: count by (job, peer) (tapedeck_peer_up == 0)
         for: 1m

@@ -2,6 +2,9 @@
 # ALERT/CASE is a further case. The alerts are checked at minute 180.
 TapedeckNodeDown:
   - ['up', 1+0x200, 0+0x200]
+TapedeckNoTargets:
+  - ['up{instance="a"}', 1+0x200, 1+0x30 stale]
+  - ['up{instance="b"}', 1+0x30 stale, 1+0x30 stale]
 TapedeckPeerUnreachable:
   - ['tapedeck_peer_up', 1+0x200, 0+0x200]
 TapedeckNoMetadataLeader:

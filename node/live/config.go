@@ -169,7 +169,8 @@ func completePlacement(p *core.Placement) error {
 	if p.RepairAfter < time.Second || p.RepairAfter > maxRepairAfter {
 		return fmt.Errorf("repair-after: %v is outside the range 1s to 365d", p.RepairAfter)
 	}
-	if err := model.ValidateName("rack", p.Rack); p.Rack != "" && err != nil {
+	// Zone names can have capitals. No release checks the rack that a peer reports, so this needs no cluster version.
+	if err := model.ValidateTopicName("rack", p.Rack); p.Rack != "" && err != nil {
 		return err
 	}
 	return nil

@@ -29,7 +29,7 @@ type RecoveryStatus struct {
 	AccessSuspended bool
 
 	// The rest describes a plan, and travels only in a RecoveryPlan.
-	Survivors []model.NodeID // have reported their replicas
+	Survivors []model.NodeID // have reported their replicas, and are not named as lost
 	Refused   []model.NodeID // are named as lost, and an earlier recovery has already refused their directories
 	Damaged   []DamagedRange // of the planned partitions' survivors, where the backup cannot repair it
 	// BackupTime is the time of the newest backup that has changes which no survivor has applied, or 0.

@@ -4805,7 +4805,10 @@ type ReplicaInfo struct {
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Node  string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// True for a non-voting replica.
-	Learner       bool `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
+	Learner bool `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
+	// True if the replica's node now uses another data directory, such as an empty one. Releases up to cluster
+	// version 6 do not set it.
+	Lost          bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4857,6 +4860,13 @@ func (x *ReplicaInfo) GetNode() string {
 func (x *ReplicaInfo) GetLearner() bool {
 	if x != nil {
 		return x.Learner
+	}
+	return false
+}
+
+func (x *ReplicaInfo) GetLost() bool {
+	if x != nil {
+		return x.Lost
 	}
 	return false
 }
@@ -5813,11 +5823,12 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\trecovered\x18\f \x01(\bR\trecovered\x12\x1e\n" +
 	"\n" +
 	"unrepaired\x18\r \x01(\bR\n" +
-	"unrepaired\"K\n" +
+	"unrepaired\"_\n" +
 	"\vReplicaInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\alearner\x18\x03 \x01(\bR\alearner\"\x80\x01\n" +
+	"\alearner\x18\x03 \x01(\bR\alearner\x12\x12\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\"\x80\x01\n" +
 	"\x14MovePartitionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +

@@ -94,7 +94,7 @@ type RecoverClusterResponse struct {
 	Planned []*Loss `protobuf:"bytes,1,rep,name=planned,proto3" json:"planned,omitempty"`
 	// As in ListLossesResponse.
 	Recorded []*Loss `protobuf:"bytes,2,rep,name=recorded,proto3" json:"recorded,omitempty"`
-	// In a plan, the nodes whose replicas were compared.
+	// In a plan, the nodes whose replicas were compared, apart from the lost ones.
 	Survivors []string `protobuf:"bytes,3,rep,name=survivors,proto3" json:"survivors,omitempty"`
 	// In a plan, the lost nodes whose data directories an earlier recovery has already refused.
 	RefusedNodes []string `protobuf:"bytes,4,rep,name=refused_nodes,json=refusedNodes,proto3" json:"refused_nodes,omitempty"`

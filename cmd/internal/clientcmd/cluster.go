@@ -98,6 +98,7 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	if elsewhere > 0 {
 		p.facts("groups on other nodes, leader not looked up", elsewhere)
 	}
+	showLostQuorums(p, s)
 	if !c.Groups {
 		return nil
 	}

@@ -33,26 +33,45 @@ func (c *clusterRebalanceCmd) run(ctx context.Context, cl *client.Client, p *pri
 	if !c.DryRun {
 		update.RefillNow = update.Paused == nil && c.Unpin == ""
 		if _, err := cl.UpdateRebalance(ctx, update); err != nil {
+			noteMissingNodes(p.std, lookAtCluster(ctx, cl))
 			return err
 		}
 	}
 	plan, err := cl.GetRebalance(ctx)
 	if err != nil {
+		noteMissingNodes(p.std, lookAtCluster(ctx, cl))
 		return err
 	}
-	if update.GetRefillNow() && !c.NoWait {
+	waits := update.GetRefillNow() && !c.NoWait
+	if waits {
 		plan, err = c.wait(ctx, p.std, cl, plan)
 	}
-	err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan) }), err)
-	noteUnreachable(ctx, p.std, cl)
+	cluster := lookAtCluster(ctx, cl)
+	// The plan has no move for a group whose nodes are all up, although too few of them have its data.
+	needsRecovery := len(findLostQuorums(cluster).emptied) > 0
+	if waits && needsRecovery && err == nil {
+		err = errors.New("groups without a quorum cannot be repaired by moving replicas")
+	}
+	err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan, needsRecovery) }), err)
+	noteMissingNodes(p.std, cluster)
 	return err
 }
 
-// noteUnreachable names the nodes that are down, which the plan omits once their replicas are replaced.
-func noteUnreachable(ctx context.Context, std *cli.Stdio, cl *client.Client) {
+// lookAtCluster is for optional advice. It returns nil unless a node responds at once.
+func lookAtCluster(ctx context.Context, cl *client.Client) *tapedeckv1.GetClusterResponse {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	s, _ := cl.GetCluster(ctx) // the note is optional
+	s, _ := cl.GetCluster(ctx)
+	return s
+}
+
+// noteMissingNodes explains lost quorums. If there are none, it names the nodes that are down, which the plan omits
+// once their replicas are replaced.
+func noteMissingNodes(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) {
+	if text := findLostQuorums(s).explain(); text != "" {
+		std.Notef("%s", text)
+		return
+	}
 	var down []string
 	for _, n := range s.GetNodes() {
 		if !n.GetReachable() && n.GetId() != s.GetSelf() {
@@ -116,7 +135,7 @@ func planSummary(plan *tapedeckv1.GetRebalanceResponse) string {
 	return text
 }
 
-func showPlan(p *printer, plan *tapedeckv1.GetRebalanceResponse) error {
+func showPlan(p *printer, plan *tapedeckv1.GetRebalanceResponse, needsRecovery bool) error {
 	var rows [][]any
 	for _, m := range plan.GetMoves() {
 		state, bytes := strings.ToLower(strings.TrimPrefix(m.GetState().String(), "MOVE_STATE_")), cli.Size(m.GetBytes())
@@ -138,6 +157,9 @@ func showPlan(p *printer, plan *tapedeckv1.GetRebalanceResponse) error {
 		return err
 	}
 	text := planSummary(plan)
+	if needsRecovery && len(plan.GetMoves()) == 0 {
+		text = "no move can repair the groups that have no quorum"
+	}
 	if n := plan.GetPinnedPartitions(); n > 0 {
 		text += fmt.Sprintf("\n%s pinned by manual moves; release with --unpin TOPIC", cli.Count(n, "partition"))
 	}

@@ -84,7 +84,11 @@ func (c *clusterRecoverCmd) recover(ctx context.Context, cl *client.Client, p *p
 	if c.Yes && !c.NoWait {
 		err = c.wait(ctx, p.std, cl, status)
 	}
-	return errors.Join(p.proto(status, func() error { return showRecovery(p, status, c.Yes) }), err)
+	nextSteps := ""
+	if c.Yes {
+		nextSteps = adviseOnLostNodes(c.Lost, lookAtCluster(ctx, cl))
+	}
+	return errors.Join(p.proto(status, func() error { return showRecovery(p, status, nextSteps) }), err)
 }
 
 func isPendingLoss(l *tapedeckv1.Loss) bool { return l.GetPending() }

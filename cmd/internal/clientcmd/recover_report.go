@@ -16,7 +16,8 @@ import (
 
 // This file prints the plans and losses of cluster recover.
 
-func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse, isConfirmed bool) error {
+// showRecovery prints nextSteps, which is empty for a plan, if the recovery has finished.
+func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse, nextSteps string) error {
 	planned := status.GetPlanned()
 	losses := slices.Concat(status.GetRecorded(), planned)
 	if len(losses) > 0 {
@@ -29,10 +30,41 @@ func showRecovery(p *printer, status *tapedeckv1.RecoverClusterResponse, isConfi
 		return showPlanSummary(p, status)
 	case slices.ContainsFunc(losses, isPendingLoss):
 		return p.value(nil, "follow the recovery with: tapedeck cluster recover")
-	case isConfirmed && len(losses) > 0:
-		return p.value(nil, "the recovery has finished; start the lost nodes with empty data directories, or remove them")
+	case nextSteps != "" && len(losses) > 0:
+		return p.value(nil, "the recovery has finished\n%s", nextSteps)
 	}
 	return p.value(nil, "there is nothing to recover: all groups have a quorum without the lost nodes")
+}
+
+// adviseOnLostNodes says what to do with the lost nodes after a recovery. The cluster is nil if its state is unknown.
+func adviseOnLostNodes(lost []string, cluster *tapedeckv1.GetClusterResponse) string {
+	const wait = "then run: tapedeck cluster wait"
+	if len(cluster.GetNodes()) == 0 {
+		return "leave the lost nodes alone that already run with new data directories; " +
+			"start the others with empty ones, or remove them\n" + wait
+	}
+	var running, down []string
+	for _, n := range cluster.GetNodes() {
+		// The lost directories are refused by now, so a node that is heard has another.
+		isRunning := n.GetReachable() || n.GetOtherDirectory() || n.GetId() == cluster.GetSelf()
+		switch {
+		case !slices.Contains(lost, n.GetId()):
+		case isRunning:
+			running = append(running, n.GetId())
+		default:
+			down = append(down, n.GetId())
+		}
+	}
+	var lines []string
+	if len(running) > 0 {
+		lines = append(lines, "already running with new data directories: "+strings.Join(running, ", ")+
+			"; leave them running, and do NOT empty them again")
+	}
+	if len(down) > 0 {
+		lines = append(lines, "not running: "+strings.Join(down, ", ")+
+			"; start them with empty data directories, or remove them")
+	}
+	return strings.Join(append(lines, wait), "\n")
 }
 
 func showPlanSummary(p *printer, status *tapedeckv1.RecoverClusterResponse) error {

@@ -234,7 +234,10 @@ func (o *operation) plan() (*call.RecoveryStatus, *model.Error) {
 	plan.Refused = o.refused
 	plan.Damaged = lostChunks(o.catalogs()[0], o.survey.candidates(), o.scan.choices)
 	for _, n := range o.survey.survivors() {
-		plan.Survivors = append(plan.Survivors, n.ID)
+		// While the metadata has a quorum, a lost node rejoins with an empty directory and reports new replicas.
+		if !slices.Contains(o.request.Request.Lost, n.ID) {
+			plan.Survivors = append(plan.Survivors, n.ID)
+		}
 	}
 	if m := o.metadata; m != nil {
 		plan.BackupTime = m.backupTime()

@@ -441,8 +441,10 @@ func fromGaps(gaps call.Gaps) (out []*tapedeckv1.OffsetGap) {
 func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tapedeckv1.GetClusterResponse {
 	out := &tapedeckv1.GetClusterResponse{Self: string(r.Self), MapVersion: r.MapVersion,
 		ClusterVersion: uint32(r.ClusterVersion)}
+	nodes := map[model.NodeID]*call.NodeStatus{}
 	for i := range r.Nodes {
 		v := &r.Nodes[i]
+		nodes[v.ID] = v
 		out.Nodes = append(out.Nodes, &tapedeckv1.NodeInfo{
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow, Rack: v.Rack, Failed: v.Health == model.NodeFailed,
@@ -462,7 +464,10 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 			}
 		}
 		for _, m := range g.Replicas {
-			v.Replicas = append(v.Replicas, &tapedeckv1.ReplicaInfo{Id: uint64(m.ID), Node: string(m.Node), Learner: m.Learner})
+			n := nodes[m.Node]
+			isLost := n != nil && (n.OtherDirectory || n.Disk != m.Disk)
+			v.Replicas = append(v.Replicas,
+				&tapedeckv1.ReplicaInfo{Id: uint64(m.ID), Node: string(m.Node), Learner: m.Learner, Lost: isLost})
 		}
 		out.Groups = append(out.Groups, v)
 	}

@@ -68,7 +68,7 @@ export type RecoverClusterResponse = Message<"tapedeck.v1.RecoverClusterResponse
   recorded: Loss[];
 
   /**
-   * In a plan, the nodes whose replicas were compared.
+   * In a plan, the nodes whose replicas were compared, apart from the lost ones.
    *
    * @generated from field: repeated string survivors = 3;
    */

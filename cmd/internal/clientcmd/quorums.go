@@ -1,0 +1,85 @@
+package clientcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+)
+
+// lostQuorums describes the groups that have no majority of their replicas, as one node sees them.
+type lostQuorums struct {
+	self   string
+	groups []string
+
+	// The nodes of the missing replicas.
+	emptied     []string // no longer use the replica's data directory
+	unreachable []string
+}
+
+func findLostQuorums(s *tapedeckv1.GetClusterResponse) lostQuorums {
+	isReachable := map[string]bool{}
+	for _, n := range s.GetNodes() {
+		isReachable[n.GetId()] = n.GetReachable()
+	}
+	isReachable[s.GetSelf()] = true
+
+	q := lostQuorums{self: s.GetSelf()}
+	for _, g := range s.GetGroups() {
+		// A leader can reach nodes that this one cannot. During a change, the listed replicas may not be the voters.
+		hasLeader := g.GetLeader() != ""
+		if hasLeader && g.GetChanging() {
+			continue
+		}
+		var emptied, unreachable []string
+		voters := 0
+		for _, r := range g.GetReplicas() {
+			if r.GetLearner() {
+				continue
+			}
+			voters++
+			if r.GetLost() {
+				emptied = append(emptied, r.GetNode())
+			} else if !hasLeader && !isReachable[r.GetNode()] {
+				unreachable = append(unreachable, r.GetNode())
+			}
+		}
+		if present := voters - len(emptied) - len(unreachable); present > voters/2 {
+			continue
+		}
+		q.groups = append(q.groups, groupName(g))
+		q.emptied = append(q.emptied, emptied...)
+		q.unreachable = append(q.unreachable, unreachable...)
+	}
+	return q
+}
+
+// explain returns the groups, the cause and the action on a line each, or "" if all groups have a quorum.
+func (q lostQuorums) explain() string {
+	if len(q.groups) == 0 {
+		return ""
+	}
+	var causes []string
+	if len(q.emptied) > 0 {
+		causes = append(causes, "their replicas on "+distinctNames(q.emptied)+
+			" were in data directories that are no longer in use")
+	}
+	if len(q.unreachable) > 0 {
+		causes = append(causes, q.self+" cannot reach their replicas on "+distinctNames(q.unreachable))
+	}
+	return fmt.Sprintf("NO QUORUM  %s\ncause      %s\naction     bring these nodes back with their data; "+
+		"only if it is gone for good, use tapedeck cluster recover (see docs/operations/recovery.md)",
+		someOf(q.groups), strings.Join(causes, "; "))
+}
+
+func distinctNames(names []string) string {
+	return someOf(slices.Compact(slices.Sorted(slices.Values(names))))
+}
+
+// showLostQuorums says why groups can elect no leader.
+func showLostQuorums(p *printer, s *tapedeckv1.GetClusterResponse) {
+	if text := findLostQuorums(s).explain(); text != "" {
+		_ = p.value(nil, "%s", text) // out's error shows at the next write
+	}
+}

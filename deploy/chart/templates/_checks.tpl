@@ -55,7 +55,7 @@ An override names a revision, so that --reuse-values does not carry it into the 
     (printf "replicas would fall from %d to %d, but the cluster may still need %s." $size (int $root.Values.replicas) (join ", " $members))
     (printf "To keep them, use --reuse-values or set replicas=%d." $size)
     "To drop them, first run tapedeck node drain and tapedeck node remove for each, and wait until their containers exit."
-    (printf "If tapedeck node list no longer shows them, set shrinkInRevision=%d." $root.Release.Revision))) }}
+    (printf "If tapedeck node list no longer shows them, add --set shrinkInRevision=%d." $root.Release.Revision))) }}
 {{- end }}
 {{- end }}
 
@@ -82,10 +82,15 @@ An override names a revision, so that --reuse-values does not carry it into the 
   {{- end }}
 {{- end }}
 {{- if $down }}
-  {{- $override := printf "repairInRevision=%d" $root.Release.Revision }}
+  {{- $override := printf "--set repairInRevision=%d" $root.Release.Revision }}
+  {{- $appliesOnServer := not (hasPrefix "v3" $root.Capabilities.HelmVersion.Version) }}
+  {{- if and $appliesOnServer (include "tapedeck.isFromFirstChart" $set) }}
+    {{- /* Server-side apply cannot remove the update strategy that Kubernetes has filled in for that chart. */}}
+    {{- $override = print $override " --server-side=false" }}
+  {{- end }}
   {{- fail (join "\n" (list
     (printf "not ready: %s. Restarting another pod now could cost a quorum, so wait until all are ready." (join ", " $down))
-    (printf "If this upgrade is the repair, set %s. It then restarts no pod, and you delete the failing ones." $override))) }}
+    (printf "If this upgrade is the repair, add %s. It then restarts no pod, and you delete the failing ones." $override))) }}
 {{- end }}
 {{- end }}
 

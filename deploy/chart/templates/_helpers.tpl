@@ -13,6 +13,11 @@ The label tells two aliases of the chart apart. Chart 1.0.0 set none.
 {{- end }}
 {{- end }}
 
+{{/* Takes a StatefulSet. It is true if chart 1.0.0 has written it last. */}}
+{{- define "tapedeck.isFromFirstChart" -}}
+{{- if not (dig "metadata" "labels" "app.kubernetes.io/component" "" .) }}true{{ end }}
+{{- end }}
+
 {{/* The name of the resources. An installation keeps its name, because its volumes and certificates have it too. */}}
 {{- define "tapedeck.name" -}}
 {{- $default := .Release.Name }}

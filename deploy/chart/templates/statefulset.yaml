@@ -13,10 +13,13 @@ spec:
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
-  {{- if include "tapedeck.isRepair" . }}
+  {{- /* OnDelete forbids rollingUpdate. Helm removes that field only if it has set it before, or is told to. */}}
+  {{- if not (include "tapedeck.isRepair" .) }}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  {{- else if include "tapedeck.isFromFirstChart" (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
   updateStrategy: {type: OnDelete, rollingUpdate: null}
   {{- else }}
-  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  updateStrategy: {type: OnDelete}
   {{- end }}
   selector:
     matchLabels: {{ include "tapedeck.selector" $name }}

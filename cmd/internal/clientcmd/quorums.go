@@ -52,6 +52,7 @@ func findLostQuorums(s *tapedeckv1.GetClusterResponse) lostQuorums {
 		q.emptied = append(q.emptied, emptied...)
 		q.unreachable = append(q.unreachable, unreachable...)
 	}
+	q.groups = slices.Compact(q.groups) // the coordinators share a name
 	return q
 }
 

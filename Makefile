@@ -48,7 +48,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede request-costs bench-apply bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede request-costs bench-apply bench-partitions bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -130,6 +130,11 @@ compat-names: ## check the released flags, routes, metrics and scenario commands
 
 test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
+
+test-chart: build build-v6 ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; ten minutes); RUN=Shrink limits it; CHART=DIR tests another chart
+	sh deploy/testdata/setup-kubernetes.sh
+	$(GO) test -tags integration -count 1 -timeout 30m -v -run '^TestIntegrationChart$$/($(RUN))' ./deploy \
+		-args -chart '$(abspath $(or $(CHART),deploy/chart))'
 
 test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; 30 to 60 minutes)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)

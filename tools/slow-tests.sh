@@ -40,5 +40,5 @@ outside_sample="^TestIntegration($(alternatives \
 	ReplayApplicationBugs ReplayBroker ReplayKafkaClients ReplayKafkaServiceBugs ExampleModule FiveNodes \
 	Progress PubsubHandlers PubsubUnreadMessages StoppingSubscribers \
 	Loss Outcomes CutLink ManySubscriptionsScrape \
-	Install MacOS Prometheus))\$|$(alternatives \
+	Chart Install MacOS Prometheus))\$|$(alternatives \
 	'^TestIntegrationRollingUpgrade$/^v1$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

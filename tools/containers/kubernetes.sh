@@ -224,6 +224,24 @@ kubernetes_other_user() {
 	check_cluster
 }
 
+has_lost_directories() { [ "$(in_pod cluster status | grep -c 'WITHOUT ITS DATA')" = 2 ]; }
+
+kubernetes_recover() {
+	step "lose two volumes, and recover while no pod is ready"
+	local pod machine
+	for pod in tapedeck-1 tapedeck-2; do
+		machine=$(kubectl get pod $pod --output 'jsonpath={.spec.nodeName}')
+		on "${machine#n}" 'sudo mv /srv/volume/data /srv/lost-data'
+	done
+	kubectl delete pods tapedeck-{1,2}
+	await kubectl wait --for condition=Ready=false pod/tapedeck-{0,1,2}
+	eval "$(documented Kubernetes 3)"
+	await has_lost_directories
+	eval "$(documented Kubernetes 4)"
+	await kubectl wait --for condition=Ready pod/tapedeck-{0,1,2}
+	check_cluster
+}
+
 kubernetes_uninstall() {
 	step "uninstall"
 	helm uninstall tapedeck --cascade foreground --wait --timeout 3m
@@ -269,5 +287,6 @@ test_kubernetes() {
 	kubernetes_forward
 	kubernetes_service
 	kubernetes_other_user
+	kubernetes_recover
 	kubernetes_uninstall
 }

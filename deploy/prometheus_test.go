@@ -147,8 +147,13 @@ func TestIntegrationPrometheus(t *testing.T) {
 		seq 7 | tapedeck pub state --key k`)
 	p.await(`tapedeck_compacted_bytes{topic="state"} > 0`, `tapedeck_compaction_backlog_bytes{topic="state"} == 0`,
 		`sum(tapedeck_topic_published_messages_total{topic=~"state.*"}) == 7`)
+	admin.run("tapedeck subscription create single/retried --max-attempts 5 --dead-letter-topic orders")
+	// These metrics are absent until retention deletes an unhandled message.
+	needsLoss := func(name string) bool {
+		return name == "tapedeck_consumer_group_recent_loss" || name == "tapedeck_dead_letter_topic_last_loss_age_seconds"
+	}
 	for _, rule := range alertRules(t) {
-		p.await(metricName.FindAllString(rule.Expr, -1)...)
+		p.await(slices.DeleteFunc(metricName.FindAllString(rule.Expr, -1), needsLoss)...)
 	}
 	// Other programs write to this disk, so its trend is arbitrary.
 	const quiet = `absent(ALERTS{alertname!="TapedeckDiskFillingUp"})`

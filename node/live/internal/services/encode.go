@@ -448,8 +448,10 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 	for _, link := range r.CutLinks {
 		out.CutLinks = append(out.CutLinks, &tapedeckv1.CutLink{Node: string(link.A), OtherNode: string(link.B)})
 	}
+	nodes := map[model.NodeID]*call.NodeStatus{}
 	for i := range r.Nodes {
 		v := &r.Nodes[i]
+		nodes[v.ID] = v
 		out.Nodes = append(out.Nodes, &tapedeckv1.NodeInfo{
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow, Rack: v.Rack, Failed: v.Health == model.NodeFailed,
@@ -469,7 +471,10 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 			}
 		}
 		for _, m := range g.Replicas {
-			v.Replicas = append(v.Replicas, &tapedeckv1.ReplicaInfo{Id: uint64(m.ID), Node: string(m.Node), Learner: m.Learner})
+			n := nodes[m.Node]
+			isLost := n != nil && (n.OtherDirectory || n.Disk != m.Disk)
+			v.Replicas = append(v.Replicas,
+				&tapedeckv1.ReplicaInfo{Id: uint64(m.ID), Node: string(m.Node), Learner: m.Learner, Lost: isLost})
 		}
 		out.Groups = append(out.Groups, v)
 	}

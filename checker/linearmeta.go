@@ -142,7 +142,11 @@ func (j *judge) linearNames(search *search) (out []Linear) {
 	for i := range j.h.Ops {
 		op := &j.h.Ops[i]
 		if o := op.OpenProducer; o != nil && op.done() {
-			n := opened.of("producer " + o.Name)
+			name := "producer " + o.Name
+			if _, _, anonymous := o.Producer.Issuer(); anonymous { // each opening gets another ID
+				name = fmt.Sprint("anonymous producer ", o.Producer)
+			}
+			n := opened.of(name)
 			n.ops = append(n.ops, timed(op, openOp{o.Producer, o.Epoch}))
 			continue
 		}

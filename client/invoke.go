@@ -31,7 +31,7 @@ func (c *Client) invoke(ctx context.Context, n *node, r call.Client, stay bool) 
 			Base: model.Offset(resp.GetBase()), AppendTime: wall(resp.GetAppendTime()), Duplicate: resp.GetDuplicate(),
 		}, nil
 	case *call.OpenProducerCall:
-		resp, err := n.pubsub.OpenProducer(ctx, &tapedeckv1.OpenProducerRequest{Name: r.Name})
+		resp, err := n.pubsub.OpenProducer(ctx, &tapedeckv1.OpenProducerRequest{Name: r.Name, Anonymous: r.Anonymous})
 		if err != nil {
 			return nil, err
 		}

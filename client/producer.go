@@ -37,9 +37,9 @@ type producerConfig struct {
 }
 
 // WithProducerName opens the producer under a name: whoever opens the same name
-// later fences this one. By default the name is drawn at random.
+// later fences this one. By default a producer has no name.
 func WithProducerName(name string) ProducerOption {
-	return func(c *producerConfig) { c.session.Name = name }
+	return func(c *producerConfig) { c.session.Name, c.session.Anonymous = name, false }
 }
 
 // WithoutIdempotence publishes without sequences: what is not answered is not
@@ -127,7 +127,7 @@ type flushing struct {
 // Config.WaitForReady is set.
 func (c *Client) NewProducer(ctx context.Context, topic string, opts ...ProducerOption) (*Producer, error) {
 	cfg := producerConfig{session: session.ProducerConfig{
-		Topic: topic, Name: randomName("go"), Seed: rand.Uint64(), Buffer: getBatchBuffer,
+		Topic: topic, Name: randomName("go"), Anonymous: true, Seed: rand.Uint64(), Buffer: getBatchBuffer,
 	}}
 	for _, o := range opts {
 		o(&cfg)

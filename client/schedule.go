@@ -163,7 +163,7 @@ func (pool *producerPool) take(ctx context.Context, c *Client) (*pooledProducer,
 	pool.mu.Unlock()
 	opened, err := repeat(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.OpenProducerResponse, error) {
-			return n.pubsub.OpenProducer(ctx, &tapedeckv1.OpenProducerRequest{Name: randomName("go")})
+			return n.pubsub.OpenProducer(ctx, &tapedeckv1.OpenProducerRequest{Name: randomName("go"), Anonymous: true})
 		})
 	if e, failed := errors.AsType[*Error](err); failed {
 		e.Maybe = false // no message was sent

@@ -49,6 +49,8 @@ type Config struct {
 	// AwaitCluster makes one or two empty nodes wait two seconds before they create a cluster. If they
 	// have lost their data, nodes that joined them earlier make contact in that time.
 	AwaitCluster bool
+	// CheckpointInPieces says that the host takes a Checkpoint's state from Pieces, so that no step has to copy it.
+	CheckpointInPieces bool
 }
 
 // Timing is the protocol's clock.
@@ -105,6 +107,9 @@ type Limits struct {
 	TransferBytes     int           // scheduled messages that are being released or copied, 64 MiB
 	BackgroundReads   int           // concurrent reads of scheduled messages and, apart from them, redrive steps, 32 each
 	AppendWindowBytes int           // large batches in flight from this node's clients, 16 MiB, then others wait
+
+	// MaxProducerNames is for tests; 0 means 1,000,000. Replicas diverge unless it is the same on all nodes for good.
+	MaxProducerNames int
 }
 
 // WithDefaults fills zero fields.

@@ -240,6 +240,7 @@ type (
 		Generation uint64
 		State      []byte
 		Segments   []SegmentMark
+		Pieces     wire.Pieces // in place of State, with Config.CheckpointInPieces
 	}
 	// Read asks for stored batches from Offset on; ReadDone.
 	Read struct {

@@ -194,6 +194,7 @@ type checkpointState struct {
 type memberState struct {
 	definition definition
 	applied    replica.Applied
+	machine    wire.Pieces // is encoded in place of applied.Machine, if set
 }
 
 // Code implements wire.Coder.
@@ -211,6 +212,10 @@ func (c *checkpointState) Code(w *wire.Codec) {
 	c.lives.Code(w)
 	wire.Slice(w, &c.members, func(w *wire.Codec, m *memberState) {
 		m.definition.Code(w)
+		if m.machine != nil {
+			m.applied.EncodeWith(w, m.machine)
+			return
+		}
 		m.applied.Code(w)
 	})
 }
@@ -253,9 +258,9 @@ func (s *Shard) maybeCheckpoint() {
 	var bases []JournalRecord
 	var marks []SegmentMark
 	for _, m := range s.members {
-		applied, payload := m.r.CheckpointPieces()
-		m.noteStateSize(len(applied.Machine))
-		st.members = append(st.members, memberState{m.g, applied})
+		applied, machine, payload := m.r.CheckpointShared()
+		m.noteStateSize(machine.Len())
+		st.members = append(st.members, memberState{m.g, applied, machine})
 		bases = append(bases, JournalRecord{Type: RecordBase, Group: m.id,
 			Index: applied.Index, Term: applied.Term, Payload: payload})
 		if p, ok := m.partition(); ok {
@@ -267,13 +272,13 @@ func (s *Shard) maybeCheckpoint() {
 	}
 	state := wire.NewSplit() // so that large snapshots are copied once
 	st.Code(&state)
-	j.startCheckpoint(bases, state.Pieces().Join(), marks)
+	j.startCheckpoint(bases, state.Pieces(), marks)
 }
 
-func (j *journalState) startCheckpoint(bases []JournalRecord, state []byte, marks []SegmentMark) {
+func (j *journalState) startCheckpoint(bases []JournalRecord, state wire.Pieces, marks []SegmentMark) {
 	j.generation++
 	j.emit(JournalRoll{j.generation})
-	j.baseBytes, j.stateBytes = 0, int64(len(state))
+	j.baseBytes, j.stateBytes = 0, int64(state.Len())
 	for i, b := range bases {
 		j.baseBytes += int64(b.Payload.Len())
 		j.append(b, i == len(bases)-1, nil, nil)
@@ -281,8 +286,14 @@ func (j *journalState) startCheckpoint(bases []JournalRecord, state []byte, mark
 	j.bytes, j.records, j.releases = 0, 0, false // what the next one would begin with, too, is no growth
 	j.checkpoints++
 	j.checkpoint = j.checkpoints
-	j.space.CheckpointStarted(len(state), j.baseBytes)
-	j.emit(Checkpoint{ID: j.checkpoint, Generation: j.generation, State: state, Segments: marks})
+	j.space.CheckpointStarted(state.Len(), j.baseBytes)
+	effect := Checkpoint{ID: j.checkpoint, Generation: j.generation, Segments: marks}
+	if j.cfg.CheckpointInPieces {
+		effect.Pieces = state
+	} else {
+		effect.State = state.Join()
+	}
+	j.emit(effect)
 }
 
 // checkpointDone reports whether the checkpoint succeeded and another should follow to delete segments.

@@ -120,7 +120,9 @@ func (s *Shard) blank(g model.Group) machine {
 	l := s.cfg.Limits
 	switch g.Kind {
 	case model.GroupMeta:
-		return meta.New(*s.founding)
+		m := meta.New(*s.founding)
+		m.LimitProducerNames(l.MaxProducerNames)
+		return m
 	case model.GroupCoordinator:
 		return subscription.New(subscription.Config{Group: g.ID, MaxMembers: l.MaxMembers, Waiting: l.Waiting,
 			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, GroupBytes: l.GroupBytes, Unpack: s.cfg.Unpack})

@@ -14,7 +14,7 @@ import (
 // rig runs shards without hosts: packets are handed over in order, journals are
 // durable when the test (or run) says so, and a folder is what is in rigNode.
 type rig struct {
-	t     *testing.T
+	t     testing.TB
 	now   model.Mono
 	nodes map[model.NodeID]*rigNode
 	names []model.NodeID
@@ -73,7 +73,7 @@ type rigStore struct {
 	batches    []batch.View
 }
 
-func newRig(t *testing.T, n int, limits Limits) *rig {
+func newRig(t testing.TB, n int, limits Limits) *rig {
 	r := &rig{t: t, now: 1, nodes: map[model.NodeID]*rigNode{}, cfg: Config{Limits: limits, Coordinators: 1}}
 	for i := range n {
 		id := model.NodeID(fmt.Sprintf("n%d", i+1))
@@ -101,6 +101,7 @@ func (n *rigNode) start() {
 	cfg := n.r.cfg
 	cfg.Self, cfg.Seed = n.id, uint64(n.disk)
 	cfg.Placement.Rack = n.rack
+	cfg.CheckpointInPieces = true
 	n.boot = model.Incarnation{Boot: n.boot}.NextBoot(0)
 	rec := Recovered{Incarnation: model.Incarnation{Disk: n.disk, Boot: n.boot}, Checkpoint: n.checkpoint,
 		Generation: n.generation, Sequence: uint64(n.dropped + len(n.records))}
@@ -268,7 +269,7 @@ func (n *rigNode) sync() {
 func (n *rigNode) manifest() {
 	cp := n.pending[0]
 	n.pending = n.pending[1:]
-	n.checkpoint, n.first = cp.State, cp.Generation
+	n.checkpoint, n.first = cp.Pieces.Join(), cp.Generation
 	before := len(n.records)
 	n.records = slices.DeleteFunc(n.records, func(x rigRecord) bool { return x.generation < n.first })
 	n.dropped += before - len(n.records)

@@ -13,7 +13,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
+	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -107,6 +109,10 @@ type Load struct {
 	// The used shares of two limits: the size of a snapshot, for the largest one here at the last checkpoint,
 	// and the size of all subscriptions' filters and start offsets.
 	SnapshotRoomUsed, SubscriptionRoomUsed float64
+
+	ProducerNames   meta.NameCounts
+	Producers       partition.ProducerCounts // of the replicas here
+	CheckpointBytes int64                    // of the state in the last checkpoint
 }
 
 // Load describes what waits.
@@ -126,8 +132,13 @@ func (s *Shard) Load() Load {
 	if s.meta != nil {
 		l.ClusterVersion = compat.Active(s.Catalog())
 		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()
+		l.ProducerNames = s.meta.ProducerNames()
 	}
+	l.CheckpointBytes = s.journal.stateBytes
 	for _, m := range s.members {
+		if p, ok := m.machine.(*partition.Machine); ok {
+			partition.CountProducers(p, &l.Producers)
+		}
 		if m.r.Leading() {
 			l.Leading++
 			if c, ok := m.machine.(coordinator); ok {

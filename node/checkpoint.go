@@ -55,7 +55,7 @@ func (h *Host) reached(cp *checkpoint, err error) {
 	old := h.manifest
 	stores := h.storesToIndex()
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
-		err := writeCheckpoint(h.cfg.FS, next, old, cp.State)
+		err := writeCheckpoint(h.cfg.FS, next, old, cp.Pieces.Join())
 		if err == nil {
 			err = h.saveOpenSegments(stores)
 		}

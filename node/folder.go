@@ -216,6 +216,7 @@ func readWhole(file disk.File, b []byte) error {
 // that wraps disk.ErrNoSpace.
 func Open(cfg Config) (*Host, error) {
 	cfg.Core.ObjectStore = cfg.ObjectStore != nil
+	cfg.Core.CheckpointInPieces = true
 	h, err := open(cfg)
 	return h, advised(err)
 }

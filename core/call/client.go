@@ -108,6 +108,9 @@ type (
 		Fence      bool
 		Topic      string
 		Partitions []model.Partition
+		// Anonymous asks for a new ID without a name; see model.AnonymousProducer. A cluster that cannot
+		// issue one opens Name, which may otherwise be empty.
+		Anonymous bool
 	}
 	// OpenProducerCallResult is the producer's id and epoch.
 	OpenProducerCallResult struct {

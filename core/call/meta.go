@@ -90,6 +90,15 @@ type ExpireSubscription struct {
 // OpenProducer gives a name's id and its next epoch.
 type OpenProducer struct{ Name string }
 
+// RenewProducer marks the name of an ID as used, so that the catalog forgets other names first.
+type RenewProducer struct{ ID model.ProducerID }
+
+// Kind implements Request.
+func (m *RenewProducer) Kind() Kind { return kindOf(m) }
+
+// Code implements wire.Coder.
+func (m *RenewProducer) Code(c *wire.Codec) { wire.Uint(c, &m.ID) }
+
 // ProducerOpened answers OpenProducer.
 type ProducerOpened struct {
 	ID    model.ProducerID

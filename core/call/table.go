@@ -418,6 +418,8 @@ func metadataCommands() []row {
 			effect: writes, repeatable: never, wait: noWait, access: nodesOnly},
 		{call: is[OpenOwnedProducer](), kind: 109, since: v2, feature: "access control", response: is[ProducerOpened](),
 			effect: writes, repeatable: never, wait: noWait, access: nodesOnly},
+		{call: is[RenewProducer](), kind: 110, since: compat.V7, feature: "renewing a producer name",
+			response: is[Done](), effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 		{call: is[ChangePolicy](), kind: 108, since: v2, feature: "access control", response: is[Done](),
 			effect: writes, repeatable: never, wait: noWait, access: admin},
 

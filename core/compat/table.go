@@ -83,6 +83,7 @@ var table = [...]struct {
 		{88, 88, V2},   // SetClusterVersion
 		{96, 105, V2},  // tiered storage and restore
 		{108, 109, V2}, // access control
+		{110, 110, V7}, // RenewProducer
 		{116, 121, V2}, // rebalancing
 		{125, 125, V2}, // FollowerRead
 		{128, 129, V2}, // WithOptions, DetachTopic
@@ -120,7 +121,7 @@ var table = [...]struct {
 
 	PartitionCommand: {"partition command format", []numbers{{1, 1, V1}}},
 	PartitionCommandKind: {"partition command", []numbers{
-		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 31, V4}, {35, 35, V5}, {36, 36, V7},
+		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 31, V4}, {35, 35, V5}, {36, 37, V7},
 	}},
 	PartitionSnapshot: {"partition snapshot format", []numbers{
 		{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}, {5, 5, V5}, {6, 6, V7},

@@ -7,7 +7,7 @@ import (
 
 // Audit checks that every call belongs to an open request and has a timer.
 func (g *Gateway) Audit(a *audit.Report) {
-	owned := len(g.watchCalls.asks)
+	owned := len(g.ownCalls.asks)
 	for _, rq := range g.requests { // order: see audit.Report
 		a.Require("finished requests are forgotten", !rq.done)
 		owned += len(rq.asks)
@@ -37,6 +37,7 @@ func (g *Gateway) Audit(a *audit.Report) {
 	}
 	g.lookups.Audit(a)
 	g.redrives.Audit(a, "redrives")
+	a.Pending("renewals of producer names", len(g.names.renewing))
 	a.Pending("requests", len(g.requests))
 }
 

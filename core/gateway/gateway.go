@@ -61,8 +61,8 @@ type Gateway struct {
 	leaders  map[model.GroupID]model.NodeID
 	sticky   uint64 // turns keyless messages around the partitions
 
-	watcher    *watch.Watcher
-	watchCalls *request // owns the watcher's asks, and never ends
+	watcher  *watch.Watcher
+	ownCalls *request // owns the asks of the watcher and of renewals, and never ends
 
 	pulls      pull.Service
 	lookups    timeindex.Service
@@ -72,6 +72,7 @@ type Gateway struct {
 	redrives   nodelimit.Budget
 
 	window appendWindow
+	names  producerNames
 }
 
 // New makes a gateway.
@@ -83,7 +84,8 @@ func New(cfg Config, h Host) *Gateway {
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 	g.watcher = watch.New(watchHost{h, g}, g.node.Watermarks(), cfg.Probe)
 	g.pulls.Watcher = g.watcher
-	g.watchCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
+	g.names.renewing = map[model.ProducerID]bool{}
+	g.ownCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
 	return g
 }
 

@@ -31,6 +31,9 @@ func (g *Gateway) opened(rq *request, topic string, id model.TopicID, n named, p
 		g.reply(rq, nil, err)
 		return
 	}
+	if p != 0 {
+		renewName(g, p)
+	}
 	find(g, rq, func(c model.Catalog) (*model.Topic, *model.Error) {
 		t, err := lookTopicWithID(topic, id, n)(c)
 		if err != nil {
@@ -319,6 +322,10 @@ func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 // openProducer gets id and epoch from meta and, when asked, writes fences. What
 // cannot be fenced is refused before the epoch rises.
 func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
+	if c.Anonymous {
+		openAnonymous(g, rq, c)
+		return
+	}
 	if !c.Fence {
 		g.openThen(rq, c, func(_ *call.ProducerOpened, r *call.OpenProducerCallResult) { g.reply(rq, r, nil) })
 		return

@@ -16,7 +16,7 @@ func (h watchHost) Usable(n model.NodeID) bool                  { return h.g.res
 
 func (h watchHost) Call(n model.NodeID, g model.GroupID, req call.Request, done func(call.Response, *model.Error)) {
 	wait := call.PropertiesOf(req).Wait()
-	a := h.g.newAsk(h.g.watchCalls, g, req, wait)
+	a := h.g.newAsk(h.g.ownCalls, g, req, wait)
 	a.deadline = h.Now().Add(wait + h.g.cfg.LeaderWait)
 	a.only = n
 	a.failFast = true

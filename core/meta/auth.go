@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -26,11 +24,10 @@ func (s *state) ProducerName(id model.ProducerID) (name, owner string, issued bo
 	if issuer, _, anonymous := id.Issuer(); anonymous {
 		id = issuer
 	}
-	i, _ := slices.BinarySearchFunc(s.producers, id,
-		func(p producer, id model.ProducerID) int { return cmp.Compare(p.id, id) })
-	if i == len(s.producers) {
+	if id > s.lastProducer() {
 		return "", "", false
 	}
-	name, owner, _ = strings.Cut(s.producers[i].name, ownerSeparator)
+	p, _ := s.producers.named(id)
+	name, owner, _ = strings.Cut(p.name, ownerSeparator)
 	return name, owner, true
 }

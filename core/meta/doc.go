@@ -4,8 +4,8 @@
 // applied is the model.Catalog that the node's gateway and groups read.
 //
 // Duties and invariants:
-//   - Apply is a function of state and entry. The leader adds to a request only
-//     its wall clock; names, ids and places are all decided in apply.
+//   - Apply is a function of state and entry; tests add LimitProducerNames. The leader adds
+//     to a request only its wall clock; names, ids and places are all decided in apply.
 //   - Ids of groups, replicas, topics, subscriptions and producers come from
 //     replicated counters and are never given twice, whatever is deleted.
 //   - Whether something exists is decided in apply only: a leader that has been

@@ -170,7 +170,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 // noteApplied records the changes that no put or drop method sees.
 func (s *state) noteApplied(req call.Request) {
 	switch req.(type) {
-	case *call.OpenProducer, *call.OpenOwnedProducer:
+	case *call.OpenProducer, *call.OpenOwnedProducer, *call.RenewProducer:
 		return
 	case *call.SetClusterVersion, *call.EnableTiering:
 		s.diff.AddAll()
@@ -206,12 +206,18 @@ func unknownOutcome() *model.Error {
 // Snapshot implements group.Machine.
 func (m *Machine) Snapshot() []byte { return m.state.encode() }
 
+// SnapshotPieces is Snapshot without a copy of the producer names.
+func (m *Machine) SnapshotPieces() wire.Pieces {
+	return wire.EncodeShared(make([]byte, 0, m.state.recordBytes()), m.state)
+}
+
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {
 	s, err := restore(snapshot)
 	if err != nil {
 		return err
 	}
+	s.names = m.state.names
 	*m.state = *s // in place: the Catalog handed out stays the current one
 	return nil
 }

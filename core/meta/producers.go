@@ -2,37 +2,69 @@ package meta
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// producer is a name that was opened. Ids are given in the order of the list: each
-// name has the one after that of the entry before it.
-type producer struct {
-	name string // empty: of so many names as epoch says only the ids are known
-	// epoch is the last one given.
-	epoch model.Epoch
-	id    model.ProducerID // of the entry's last name; it follows from the list
+// The catalog never refuses a producer name, so at its limit it forgets others. The ID of a forgotten name stays
+// valid. Whoever opens the name again gets a new ID, and fences nobody.
+//
+// From cluster version 7, each new name replaces the least recently used random name, or the least recently used
+// chosen one if there is no random one. Gateways renew the names of producers that publish.
+
+// nameKind tells who made a name up.
+type nameKind int
+
+const (
+	randomName nameKind = iota // a client before 0.7.0, or a later one at an older node; nobody else opens it
+	chosenName
+	nameKinds
+)
+
+// kindOfName recognizes "go-" or "js-" and 16 hexadecimal digits. Apply depends on it.
+func kindOfName(name string) nameKind {
+	const prefixBytes, digits = 3, 16
+	name, _, _ = strings.Cut(name, ownerSeparator)
+	hasPrefix := strings.HasPrefix(name, "go-") || strings.HasPrefix(name, "js-")
+	if !hasPrefix || len(name) != prefixBytes+digits {
+		return chosenName
+	}
+	for _, c := range []byte(name[prefixBytes:]) {
+		if !isHexDigit[c] {
+			return chosenName
+		}
+	}
+	return randomName
 }
 
-// ids is how many ids an entry stands for.
-func (p *producer) ids() model.ProducerID {
-	if p.name == "" {
-		return model.ProducerID(p.epoch)
+var isHexDigit = func() (table [256]bool) {
+	for _, c := range "0123456789abcdef" {
+		table[c] = true
 	}
-	return 1
+	return table
+}()
+
+// renewalsPerLimit is how often a name in use is renewed while as many names are added as the catalog holds.
+const renewalsPerLimit = 10
+
+// nameLimits is the part of the state about names that is not replicated.
+type nameLimits struct {
+	most      int               // 0: maxProducers
+	forgotten [nameKinds]uint64 // by this machine
 }
 
-func (s *state) lastProducer() model.ProducerID {
-	if len(s.producers) == 0 {
-		return 0
-	}
-	return s.producers[len(s.producers)-1].id
-}
+// LimitProducerNames lowers the number of names, so that a test can reach it. Apply reads the limit, so it must be
+// the same for all replicas and never change. 0 is the default.
+func (m *Machine) LimitProducerNames(most int) { m.state.names.most = most }
+
+func (s *state) maxNames() int { return cmp.Or(s.names.most, maxProducers) }
+
+func (s *state) lastProducer() model.ProducerID { return s.producers.lastID() }
 
 // Producer implements model.Catalog. Of an id whose name is forgotten any epoch may
 // have been given.
@@ -44,78 +76,132 @@ func (s *state) Producer(id model.ProducerID) (model.Epoch, bool) {
 	if id <= s.origin.LastProducer || id > s.lastProducer() {
 		return 0, false
 	}
-	i, _ := slices.BinarySearchFunc(s.producers, id,
-		func(p producer, id model.ProducerID) int { return cmp.Compare(p.id, id) })
-	if s.producers[i].name == "" {
-		return math.MaxUint64, true
+	if p, ok := s.producers.named(id); ok {
+		return p.epoch, true
 	}
-	return s.producers[i].epoch, true
+	return math.MaxUint64, true
 }
 
 // openProducer gives a name its id, and the next epoch.
 func (s *state) openProducer(r *call.OpenProducer) (call.Response, *model.Error) {
-	i, ok := s.index.producer[r.Name]
-	if !ok {
-		if len(s.producers) >= maxProducers {
-			s.forgetProducers(maxProducers / 2)
-		}
-		i = len(s.producers)
-		s.producers = append(s.producers, producer{name: r.Name, id: s.lastProducer() + 1})
-		s.index.producer[r.Name] = i
+	next := s.lastProducer() + 1
+	p, known := s.producers.find(r.Name)
+	if !known {
+		s.makeRoomForName()
+		s.producers.push(producer{name: r.Name, epoch: 1, id: next, used: next})
+		return &call.ProducerOpened{ID: next, Epoch: 1}, nil
 	}
-	p := &s.producers[i]
 	p.epoch++
+	if s.clusterVersion >= compat.V7 {
+		p.used = next
+	}
+	s.producers.update(p)
 	return &call.ProducerOpened{ID: p.id, Epoch: p.epoch}, nil
 }
 
-// forgetProducers forgets so many of the names, the oldest first: of those that were opened
-// but once, as names are that a process draws at random, and then of the others. Who
-// uses their ids goes on; whoever opens such a name again gets a new id, and fences
-// nobody.
+func (s *state) makeRoomForName() {
+	l := &s.producers
+	if s.clusterVersion < compat.V7 {
+		if l.entries >= s.maxNames() {
+			s.forgetProducers(s.maxNames() / 2)
+		}
+		return
+	}
+	if l.nameCount() < s.maxNames() {
+		return
+	}
+	kind := randomName
+	if l.names[randomName] == 0 {
+		kind = chosenName
+	}
+	l.remove(l.leastRecent(kind))
+	s.names.forgotten[kind]++
+}
+
+// forgetProducers is the rule before cluster version 7. It forgets so many of the names, the oldest first: of those
+// that were opened but once, and then of the others.
 func (s *state) forgetProducers(left int) {
+	list := slices.AppendSeq(make([]producer, 0, s.producers.entries), s.producers.all())
 	for _, all := range []bool{false, true} {
-		for i := 0; i < len(s.producers) && left > 0; i++ {
-			if p := &s.producers[i]; p.name != "" && (all || p.epoch == 1) {
+		for i := 0; i < len(list) && left > 0; i++ {
+			if p := &list[i]; p.name != "" && (all || p.epoch == 1) {
+				s.names.forgotten[kindOfName(p.name)]++
 				*p = producer{epoch: 1, id: p.id}
 				left--
 			}
 		}
 	}
-	kept := s.producers[:0]
-	for _, p := range s.producers {
-		if n := len(kept); n > 0 && p.name == "" && kept[n-1].name == "" {
-			kept[n-1].epoch, kept[n-1].id = kept[n-1].epoch+p.epoch, p.id
-			continue
+	s.producers = producerList{}
+	for i, p := range list {
+		runContinues := i+1 < len(list) && list[i+1].name == ""
+		switch {
+		case p.name != "":
+			s.producers.push(p)
+		case !runContinues:
+			s.producers.skip(p.id - s.lastProducer())
 		}
-		kept = append(kept, p)
 	}
-	clear(s.producers[len(kept):])
-	s.producers = kept
-	s.indexProducers()
 }
 
-// indexProducers finds ids and names of the list.
-func (s *state) indexProducers() {
-	s.index.producer = map[string]int{}
-	last := model.ProducerID(0)
-	for i := range s.producers {
-		p := &s.producers[i]
-		last += p.ids()
-		p.id = last
+// ProducerToRenew returns the named producer behind an ID, and whether a publish should renew its name.
+func (s *state) ProducerToRenew(id model.ProducerID) (model.ProducerID, bool) {
+	if issuer, _, anonymous := id.Issuer(); anonymous {
+		id = issuer // its name says who owns the anonymous ID
+	}
+	p, ok := s.producers.named(id)
+	if !ok || s.clusterVersion < compat.V7 {
+		return 0, false
+	}
+	addedSince := s.lastProducer() + 1 - p.used
+	return id, addedSince > model.ProducerID(s.maxNames()/renewalsPerLimit)
+}
+
+func (s *state) renewProducer(r *call.RenewProducer) {
+	if p, ok := s.producers.named(r.ID); ok {
+		p.used = s.lastProducer() + 1
+		s.producers.update(p)
+	}
+}
+
+// skipProducers makes the IDs and epochs that lost entries may have issued count as issued.
+func (s *state) skipProducers() {
+	var skipped producerList
+	for p := range s.producers.all() {
 		if p.name != "" {
-			s.index.producer[p.name] = i
+			p.epoch += lostProducerEpochs
 		}
+		skipped.push(p)
 	}
+	skipped.skip(lostProducers)
+	s.producers = skipped
 }
 
-// checkProducers says which invariant the list breaks.
-func (s *state) checkProducers() error {
-	last := model.ProducerID(0)
-	for i, p := range s.producers {
-		if at, ok := s.index.producer[p.name]; p.id <= last || ok && at != i {
-			return fmt.Errorf("producer %q has id %d after %d, or is duplicated", p.name, p.id, last)
-		}
-		last = p.id
+// withoutNames returns a list of the IDs up to last.
+func withoutNames(last model.ProducerID) (l producerList) {
+	l.skip(last)
+	return l
+}
+
+// NameCounts describes the producer names of a catalog.
+type NameCounts struct {
+	Random, Chosen                   int
+	RandomForgotten, ChosenForgotten uint64 // since the node started
+	// RoomUsed reaches 1 when a new name makes the catalog forget a chosen one.
+	RoomUsed float64
+}
+
+// ProducerNames counts the names.
+func (m *Machine) ProducerNames() NameCounts {
+	s := m.state
+	counted := s.producers.names[chosenName]
+	if s.clusterVersion < compat.V7 {
+		counted = s.producers.entries
 	}
-	return nil
+	return NameCounts{
+		Random:          s.producers.names[randomName],
+		Chosen:          s.producers.names[chosenName],
+		RandomForgotten: s.names.forgotten[randomName],
+		ChosenForgotten: s.names.forgotten[chosenName],
+		RoomUsed:        float64(counted) / float64(s.maxNames()),
+	}
 }

@@ -43,17 +43,19 @@ func (s *state) Code(c *wire.Codec) {
 		wire.Slice(c, &s.groupConfigs, pointed(call.CodeGroupConfig))
 	}
 	s.codeRecords(c)
-	wire.Slice(c, &s.producers, func(c *wire.Codec, p *producer) {
-		wire.String(c, &p.name)
-		wire.Uint(c, &p.epoch)
-	})
+	s.producers.code(c, s.clusterVersion >= compat.V7)
 }
 
-// encode reserves room for the parts that can be large. Growing to them would copy the snapshot several times.
 func (s *state) encode() []byte {
+	const producerBytes = 32
+	return wire.Append(make([]byte, 0, s.recordBytes()+producerBytes*s.producers.entries), s)
+}
+
+// recordBytes estimates the other parts that can be large. Growing to them would copy the snapshot several times.
+func (s *state) recordBytes() int {
 	const recordBytes = 96
 	records := len(s.groups) + len(s.topics) + len(s.subscriptions)
-	return wire.Append(make([]byte, 0, recordBytes*records+s.totals.subscriptionBytes+s.totals.labelBytes), s)
+	return recordBytes*records + s.totals.subscriptionBytes + s.totals.labelBytes
 }
 
 // pointed makes a slice's element function of a value's.
@@ -134,7 +136,7 @@ func (s *state) check() error {
 	if len(s.index.subscriptionByID) != len(s.subscriptions) {
 		return fmt.Errorf("duplicate subscription ID")
 	}
-	return s.checkProducers()
+	return nil
 }
 
 func (s *state) checkGroups() error {

@@ -45,14 +45,15 @@ type state struct {
 	topics        []*model.Topic        // by name
 	subscriptions []*model.Subscription // by reference
 	groups        []*model.Group        // by id
-	producers     []producer            // by id
-	brokers       []model.Broker        // by id
+	producers     producerList
+	brokers       []model.Broker // by id
 	lastBroker    int32
 	groupConfigs  []*model.GroupConfig // by name
 
 	// The rest is not replicated.
 	index              indexes
 	totals             totals
+	names              nameLimits
 	diff               catalogdiff.Diff
 	definitionsVersion uint64
 	// shared marks the lists that a reader may hold. Their next change copies them.
@@ -67,7 +68,6 @@ type indexes struct {
 	subscriptionByID map[model.SubscriptionID]*model.Subscription
 	alias            map[string]*model.Subscription
 	group            map[model.GroupID]*model.Group
-	producer         map[string]int           // place in producers
 	formerName       map[model.TopicID]string // of a detached topic, which its subscriptions keep
 
 	shareGroup map[string][]*model.Subscription // by reference
@@ -115,7 +115,6 @@ func (s *state) reindex() {
 	for _, g := range s.groups {
 		s.index.group[g.ID] = g
 	}
-	s.indexProducers()
 	s.totals = s.recount()
 	s.diff.AddAll()
 	s.definitionsVersion = s.version
@@ -134,6 +133,7 @@ var _ interface {
 	IsDeadLetterTopic(name string) bool
 	Policy() auth.Policy
 	ProducerName(id model.ProducerID) (name, owner string, issued bool)
+	ProducerToRenew(id model.ProducerID) (model.ProducerID, bool)
 	Reconciler() reconcile.Settings
 	Recovery() call.RecoveryState
 	SubscriptionsOf(t *model.Topic) []*model.Subscription

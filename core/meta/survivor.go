@@ -94,11 +94,10 @@ func Recover(m *Machine, r Recovery) error {
 // adopt replaces the state by a backup's, except for the producers, which backups leave out.
 func (s *state) adopt(saved *state) {
 	saved.origin = s.origin
-	producers := s.producers
 	if saved.lastProducer() > s.lastProducer() {
-		producers = append(producers, producer{epoch: model.Epoch(saved.lastProducer() - s.lastProducer())})
+		s.producers.skip(saved.lastProducer() - s.lastProducer())
 	}
-	saved.producers = producers
+	saved.producers, saved.names = s.producers, s.names
 	*s = *saved
 	s.reindex()
 }
@@ -122,13 +121,7 @@ func (s *state) skipIDs() {
 	s.nextSubscription += idGap
 	s.nextReplica += lostReplicas
 	s.nextChange += lostReplicas
-	for i := range s.producers {
-		if s.producers[i].name != "" {
-			s.producers[i].epoch += lostProducerEpochs
-		}
-	}
-	s.producers = append(s.producers, producer{epoch: lostProducers})
-	s.indexProducers()
+	s.skipProducers()
 
 	// A Kafka client ignores a leader whose epoch is below one that it has seen.
 	for _, g := range s.groups {

@@ -42,7 +42,7 @@ func (m *Machine) BackupState() []byte {
 		s.origin.Report.AddAncestor(cluster)
 	}
 	if last := s.lastProducer(); last > 0 {
-		s.producers = []producer{{epoch: model.Epoch(last)}}
+		s.producers = withoutNames(last)
 	}
 	return s.encode()
 }

@@ -75,6 +75,9 @@ func (id ProducerID) Issuer() (issuer ProducerID, serial Epoch, anonymous bool) 
 	return id &^ anonymousFlag >> anonymousSerialBits, Epoch(id % (1 << anonymousSerialBits)), id>>62 == 1
 }
 
+// IsNamed reports whether an ID is in the range of those that the catalog gives to names.
+func (id ProducerID) IsNamed() bool { return id < anonymousFlag }
+
 // CheckID returns NOT_FOUND if a request is meant for another topic with this name. An id of 0 matches any topic.
 func (t *Topic) CheckID(id TopicID) *Error {
 	if id == 0 || id == t.ID {

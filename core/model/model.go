@@ -103,16 +103,17 @@ type Instant struct {
 
 // Limits of semantics: each is enforced by the gateway with a clear error.
 const (
-	MaxMessageBytes   = 1 << 20
-	MaxRequestBytes   = 8 << 20
-	MaxAttributes     = 64
-	MaxKeyBytes       = 32 << 10
-	MaxNameBytes      = 128
-	MaxPartitions     = 10_000
-	ProducerMemory    = 64 // batches remembered per producer and partition
-	DefaultPartitions = 1
-	DefaultReplicas   = 3
-	DefaultInFlight   = 10_000 // messages given to a member and not acknowledged
+	MaxMessageBytes    = 1 << 20
+	MaxRequestBytes    = 8 << 20
+	MaxAttributes      = 64
+	MaxKeyBytes        = 32 << 10
+	MaxNameBytes       = 128
+	MaxPartitions      = 10_000
+	ProducerMemory     = 64 // batches remembered per producer and partition
+	IdleProducerMemory = 5  // the same after ProducerIdle; a Kafka producer has as many in flight
+	DefaultPartitions  = 1
+	DefaultReplicas    = 3
+	DefaultInFlight    = 10_000 // messages given to a member and not acknowledged
 )
 
 // Default times of semantics.
@@ -122,6 +123,7 @@ const (
 	DefaultSessionTimeout = 10 * time.Second
 	DefaultMinBackoff     = 100 * time.Millisecond // before a nacked message comes again
 	DefaultMaxBackoff     = time.Minute
+	ProducerIdle          = time.Hour // from cluster version 7
 	ProducerExpiry        = 7 * 24 * time.Hour
 	CrowdedExpiry         = 5 * time.Minute // the same where too many are remembered; longer than a batch is tried
 	MaxLeaderWait         = 5 * time.Second

@@ -53,13 +53,12 @@ func (m *Machine) forgetSilent(h host.Group, silence time.Duration) bool {
 		return false
 	}
 	var silent []model.ProducerID
-	for p := m.st.producers.oldest; p != nil && len(silent) <= m.st.producers.len()/10; p = p.newer {
-		hasBatch := len(p.ring) > 0
-		activeAt := l.fencedAt // the state has no time for a fence, but none is later than this leader's last one
-		if hasBatch {
-			activeAt = p.at(len(p.ring) - 1).time
+	for p := range m.st.producers.all() {
+		if len(silent) > m.st.producers.len()/10 {
+			break
 		}
-		isSilent := now.of(p.last, activeAt) >= silence
+		hasBatch := len(p.ring) > 0
+		isSilent := l.silenceOf(p, now) >= silence
 		if hasBatch && !isSilent {
 			break // the rest were active later
 		}
@@ -68,20 +67,33 @@ func (m *Machine) forgetSilent(h host.Group, silence time.Duration) bool {
 		}
 	}
 	slices.Sort(silent)
-	if len(silent) == 0 || m.propose(h, nobody, command{kind: cmdForget, producers: silent}) == nil {
+	if len(silent) == 0 || !proposeExpiry(h, m, command{kind: cmdForget, producers: silent}) {
 		return false
 	}
-	l.expiring = true
 	l.forgetting = silent
 	return true
 }
 
+// silenceOf returns how long a producer has not been active.
+func (l *leader) silenceOf(p *producer, now ages) time.Duration {
+	activeAt := l.fencedAt // the state has no time for a fence, but none is later than this leader's last one
+	if len(p.ring) > 0 {
+		activeAt = p.at(len(p.ring) - 1).time
+	}
+	return now.of(p.last, activeAt)
+}
+
 // forget removes the producers that a leader has found silent.
-func (t *producers) forget(ids []model.ProducerID) {
+func (t *producers) forget(ids []model.ProducerID, keepsFences bool) {
 	for _, id := range ids {
-		if p := t.byID[id]; p != nil {
-			t.unlink(p)
-			delete(t.byID, id)
+		p := t.byID[id]
+		if p != nil {
+			t.drop(p)
+		} else {
+			p = t.idle.take(id)
+		}
+		if p != nil && keepsFences {
+			t.keepFence(p)
 		}
 	}
 }

@@ -312,7 +312,7 @@ func (m *Machine) fence(h host.Group, ref group.Ref, req *call.Fence) {
 		h.Reply(ref, nil, throttled(retrySoon, "replication is behind"))
 		return
 	}
-	if !s.known || s.epoch < req.Epoch {
+	if s.epoch < req.Epoch {
 		s = standing{known: true, epoch: req.Epoch}
 	}
 	l.note(&m.st, p, s)

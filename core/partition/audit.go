@@ -102,6 +102,15 @@ func (t *producers) audit(a *audit.Report) {
 	}
 	a.Require("the producer list ends with the newest", t.newest == previous)
 	a.Equal("producers", len(t.byID), linked)
+	a.AtMost("fences of expired producers", t.fences.count, maxFences)
+	for _, list := range []*packed{&t.idle, &t.fences} {
+		a.Equal("packed producers", list.count, audit.Sum(list.blocks, func(b block) int { return len(b.entries) }))
+		for _, b := range list.blocks {
+			a.Equal("bytes of packed producers", len(b.data), audit.Sum(b.entries, func(e packedEntry) int { return e.size }))
+			a.Require("an active producer is not packed",
+				!slices.ContainsFunc(b.entries, func(e packedEntry) bool { return t.byID[e.id] != nil }))
+		}
+	}
 }
 
 func (l *leader) audit(a *audit.Report) {
@@ -120,5 +129,6 @@ func (l *leader) audit(a *audit.Report) {
 	a.Equal("bytes of early batches", l.earlyBytes, audit.Sum(l.early, func(e early) int { return len(e.view) }))
 	a.AtMost("early batches", len(l.early), maxAllEarly)
 	a.AtMost("bytes of early batches", l.earlyBytes, maxEarlyBytes)
-	a.Pending("partition proposals", len(l.live())+len(l.early)+audit.Count(l.broken, l.trimming, l.expiring))
+	flags := audit.Count(l.broken, l.trimming, l.expiring, l.shortening)
+	a.Pending("partition proposals", len(l.live())+len(l.early)+flags)
 }

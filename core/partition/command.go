@@ -57,6 +57,7 @@ const (
 
 	// Cluster version 7.
 	cmdMarkCompacted commandKind = 36 // start the retention of tombstones
+	cmdShorten       commandKind = 37 // make the producers up to through idle
 )
 
 // command is every entry but a batch. at is its log time.
@@ -82,6 +83,9 @@ type command struct {
 	times    []call.TimeSpan
 
 	producers []model.ProducerID
+	through   model.ProducerID
+	// keepsFences makes the producers that a command forgets leave their epochs; see idle.go.
+	keepsFences bool
 
 	// waitingEnd is dlq.WaitingEnd in a deletion by retention, and otherwise 0.
 	waitingEnd model.Offset
@@ -91,6 +95,8 @@ type command struct {
 var commandFields = tagged.Of(
 	tagged.Value(1, "a compaction step that leaves its tombstones unmarked", compat.V7,
 		func(m *command) *bool { return &m.step.LeavesUnmarked }, (*wire.Codec).Bool),
+	tagged.Value(2, "keeping the fences of expired producers", compat.V7,
+		func(m *command) *bool { return &m.keepsFences }, (*wire.Codec).Bool),
 	tagged.Value(50, "counting lost dead letters", compat.V7,
 		func(m *command) *model.Offset { return &m.waitingEnd }, wire.Uint[model.Offset]))
 
@@ -131,6 +137,8 @@ func (m *command) Code(c *wire.Codec) {
 		timeindex.CodeSpans(c, &m.times)
 	case cmdForget:
 		wire.Slice(c, &m.producers, wire.Uint[model.ProducerID])
+	case cmdShorten:
+		wire.Uint(c, &m.through)
 	case cmdExpire:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))

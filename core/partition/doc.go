@@ -41,7 +41,7 @@
 //   - Memory: recent batches up to Limits.HotBytes (or one batch), and fewer when the
 //     shard has them forgotten (Forget); publishes and readers waiting up to
 //     Limits.Waiting each, batches that wait for their predecessor up to 16 MiB,
-//     producers up to MaxProducers.
+//     producers up to MaxProducers, and the fences of expired ones (idle.go).
 //
 // Units: offsets and sequences count messages, sizes are bytes, moments are
 // nanoseconds (model.Wall in the log, model.Mono for waiting).

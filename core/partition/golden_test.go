@@ -19,7 +19,7 @@ func TestReleasedFormats(t *testing.T) {
 				producers []producer
 			}{state: m.st}
 			view.state.producers = producers{}
-			for p := m.st.producers.oldest; p != nil; p = p.newer {
+			for p := range m.st.producers.all() {
 				view.producers = append(view.producers,
 					producer{id: p.id, epoch: p.epoch, next: p.next, last: p.last, ring: p.ring})
 			}

@@ -38,7 +38,8 @@ type leader struct {
 	fresh   int                         // of those, the ones the applied table lacks
 	expired model.Wall                  // producers not active since are forgotten by a proposed expiry
 
-	forgetting []model.ProducerID // those of a cmdForget that is under way, sorted
+	forgetting  []model.ProducerID // those of a cmdForget that is under way, sorted
+	keepsFences bool               // of the expiry that was proposed last
 
 	queue   []*proposal // proposed and not applied, in order; live ones are queue[head:]
 	head    int
@@ -47,11 +48,12 @@ type leader struct {
 	// proposed until the queue is empty and the view is built anew.
 	broken bool
 
-	settings settings // applied, or proposed last
-	trimming bool     // a trim is under way
-	expiring bool     // an expiry is
-	tendAt   model.Mono
-	tier     tierWork
+	settings   settings // applied, or proposed last
+	trimming   bool     // a trim is under way
+	expiring   bool     // an expiry is
+	shortening bool     // a cmdShorten is
+	tendAt     model.Mono
+	tier       tierWork
 
 	transfers transferWork
 
@@ -107,6 +109,7 @@ func (l *leader) rebuild(s *state) {
 	clear(l.ahead)
 	l.fresh = 0
 	l.trimming, l.expiring, l.broken = false, false, false
+	l.shortening = false
 	l.settings = s.settings
 	l.expired = math.MinInt64
 	l.forgetting = nil
@@ -117,11 +120,20 @@ func (l *leader) live() []*proposal { return l.queue[l.head:] }
 
 // standing is what will be known of a producer.
 func (l *leader) standing(s *state, id model.ProducerID) standing {
-	if a := l.ahead[id]; a != nil && a.last > l.expired {
+	a := l.ahead[id]
+	if a != nil && a.last > l.expired {
 		return a.standing
 	}
-	if p := l.applied(s, id); p != nil {
-		return s.standingOf(p)
+	known := s.standing(id)
+	if a != nil {
+		known = a.standing
+	}
+	isExpiring := known.known && (a != nil || l.applied(s, id) == nil)
+	switch {
+	case !isExpiring:
+		return known
+	case l.keepsFences && leavesFence(id, known.epoch):
+		return standing{epoch: known.epoch}
 	}
 	return standing{}
 }
@@ -282,6 +294,8 @@ func (m *Machine) settle(h host.Group, data []byte, accepted bool) {
 	switch p.kind {
 	case cmdTrim, cmdDelete:
 		l.trimming = false
+	case cmdShorten:
+		l.shortening = false
 	case cmdExpire, cmdCrowded, cmdForget:
 		l.expiring = false
 		l.forgetting = nil

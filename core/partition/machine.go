@@ -138,7 +138,13 @@ func (m *Machine) Waiting() (appends, readers int) {
 func (m *Machine) Hash() uint64 { return xxhash.Sum64(m.Snapshot()) }
 
 // Snapshot implements group.Machine.
-func (m *Machine) Snapshot() []byte { return wire.Encode(&m.st) }
+func (m *Machine) Snapshot() []byte { return m.SnapshotPieces().Join() }
+
+// SnapshotPieces is Snapshot without a copy of the idle producers.
+func (m *Machine) SnapshotPieces() wire.Pieces {
+	const typicalBytes, activeProducerBytes = 64, 64
+	return wire.EncodeShared(make([]byte, 0, typicalBytes+activeProducerBytes*len(m.st.producers.byID)), &m.st)
+}
 
 // Restore implements group.Machine. After an error the state is as it was.
 func (m *Machine) Restore(snapshot []byte) error {
@@ -185,11 +191,13 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 	case cmdDelete:
 		m.st.deletedBelow = max(m.st.deletedBelow, min(c.offset, m.st.next))
 	case cmdExpire:
-		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry))
+		m.st.producers.expire(minus(m.st.clock.Aged, model.ProducerExpiry), c.keepsFences)
 	case cmdCrowded:
-		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)))
+		m.st.producers.expire(min(c.since, minus(m.st.clock.Aged, model.CrowdedExpiry)), c.keepsFences)
 	case cmdForget:
-		m.st.producers.forget(c.producers)
+		m.st.producers.forget(c.producers, c.keepsFences)
+	case cmdShorten:
+		m.st.producers.shorten(c.through)
 	case cmdTransfer:
 		m.applyTransfer(&c.transfer)
 	case cmdSent:

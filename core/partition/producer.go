@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"iter"
 	"math"
 
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -70,16 +71,50 @@ func (p *producer) oldest() model.Sequence {
 	return p.at(0).sequence
 }
 
-// producers is the table, by id and in order of last activity. The order is
-// part of the replicated state: it is the order of the log.
+// producers is the table, in order of last activity: first the idle ones, then the active ones. The order is
+// part of the replicated state: it is the order of the log. Which of them are packed is not; see shorten.
 type producers struct {
+	idle           packed // none has more than model.IdleProducerMemory batches
 	byID           map[model.ProducerID]*producer
-	oldest, newest *producer
+	oldest, newest *producer // of the active ones
+	fences         packed    // the epochs of expired ones, in order of expiry
 }
 
-func (t *producers) get(id model.ProducerID) *producer { return t.byID[id] }
+// get returns a producer for reading, or nil.
+func (t *producers) get(id model.ProducerID) *producer {
+	if p := t.byID[id]; p != nil {
+		return p
+	}
+	return t.idle.get(id)
+}
 
-func (t *producers) len() int { return len(t.byID) }
+func (t *producers) len() int { return t.idle.count + len(t.byID) }
+
+// all yields the producers for reading, oldest first.
+func (t *producers) all() iter.Seq[*producer] {
+	return func(yield func(*producer) bool) {
+		for p := range t.idle.all() {
+			if !yield(p) {
+				return
+			}
+		}
+		p := t.oldest
+		for p != nil && yield(p) {
+			p = p.newer
+		}
+	}
+}
+
+// silentSince returns the last activity of the oldest producer, if there is one.
+func (t *producers) silentSince() (model.Wall, bool) {
+	switch {
+	case t.idle.count > 0:
+		return t.idle.first().last, true
+	case t.oldest != nil:
+		return t.oldest.last, true
+	}
+	return 0, false
+}
 
 // touch returns the producer, made if need be, as the newest one, active at last.
 func (t *producers) touch(id model.ProducerID, last model.Wall) *producer {
@@ -88,7 +123,11 @@ func (t *producers) touch(id model.ProducerID, last model.Wall) *producer {
 		if t.byID == nil {
 			t.byID = map[model.ProducerID]*producer{}
 		}
-		p = &producer{id: id}
+		p = t.idle.take(id)
+		if p == nil {
+			t.fences.take(id)
+			p = &producer{id: id}
+		}
 		t.byID[id] = p
 	} else {
 		t.unlink(p)
@@ -117,12 +156,25 @@ func (t *producers) unlink(p *producer) {
 	}
 }
 
+// drop removes an active producer.
+func (t *producers) drop(p *producer) {
+	t.unlink(p)
+	delete(t.byID, p.id)
+}
+
 // expire forgets the producers whose last activity was at or before the moment.
-func (t *producers) expire(upto model.Wall) {
+func (t *producers) expire(upto model.Wall, keepsFences bool) {
+	for t.idle.count > 0 && t.idle.first().last <= upto {
+		if keepsFences && t.idle.first().id.IsNamed() {
+			t.keepFence(t.idle.decode(place{}))
+		}
+		t.idle.remove(place{})
+	}
 	for t.oldest != nil && t.oldest.last <= upto {
-		p := t.oldest
-		t.unlink(p)
-		delete(t.byID, p.id)
+		if keepsFences {
+			t.keepFence(t.oldest)
+		}
+		t.drop(t.oldest)
 	}
 }
 
@@ -141,7 +193,7 @@ const (
 // standing is what is known of a producer: its epoch and next sequence.
 type standing struct {
 	known bool
-	epoch model.Epoch
+	epoch model.Epoch // unless known, the one that it left when it expired, or 0
 	next  model.Sequence
 	// beforeGap means that the producer has stored nothing since a recovery, which may have lost its later batches.
 	beforeGap bool
@@ -154,7 +206,7 @@ func fitOf(s standing, v batch.View, start bool) fit {
 	switch {
 	case v.Epoch() == 0 || uint64(seq) > math.MaxUint64-uint64(v.Count()):
 		return fitInvalid
-	case s.known && v.Epoch() < s.epoch:
+	case v.Epoch() < s.epoch:
 		return fitFenced
 	case !s.known || v.Epoch() > s.epoch:
 		if seq == 0 || start {

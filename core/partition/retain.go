@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -72,13 +73,24 @@ func (m *Machine) tend(h host.Group) {
 	}
 	m.proposeTrim(h, now.Aged)
 	upto := minus(now.Aged, model.ProducerExpiry)
-	if p := m.st.producers.oldest; p != nil && p.last <= upto && !l.expiring {
-		if m.propose(h, nobody, command{kind: cmdExpire}) != nil {
-			l.expiring, l.expired = true, minus(l.clock.Aged, model.ProducerExpiry)
+	if last, ok := m.st.producers.silentSince(); ok && last <= upto && !l.expiring {
+		if proposeExpiry(h, m, command{kind: cmdExpire}) {
+			l.expired = minus(l.clock.Aged, model.ProducerExpiry)
 		}
 	}
 	m.forgetSilent(h, model.ProducerExpiry)
+	proposeShorten(h, m)
 	l.tendAt = m.due(h)
+}
+
+// proposeExpiry proposes a command that forgets producers, and reports whether raft took it.
+func proposeExpiry(h host.Group, m *Machine, c command) bool {
+	c.keepsFences = compat.Active(h.Catalog()) >= compat.V7
+	if m.propose(h, nobody, c) == nil {
+		return false
+	}
+	m.lead.expiring, m.lead.keepsFences = true, c.keepsFences
+	return true
 }
 
 // forgetSome proposes to forget the tenth of the producers that have been silent for
@@ -92,17 +104,21 @@ func (m *Machine) forgetSome(h host.Group) bool {
 	now := l.clock
 	now.Move(l.source.Stamp(h, &l.clock))
 	silent, since := minus(now.Aged, model.CrowdedExpiry), model.Wall(math.MinInt64)
-	p := m.st.producers.oldest
-	for n := m.st.producers.len()/10 + 1; n > 0 && p != nil && p.last <= silent; n-- {
-		since, p = p.last, p.newer
+	left := m.st.producers.len()/10 + 1
+	for p := range m.st.producers.all() {
+		if left == 0 || p.last > silent {
+			break
+		}
+		since = p.last
+		left--
 	}
 	if since == math.MinInt64 {
 		return m.forgetSilent(h, model.CrowdedExpiry)
 	}
-	if m.propose(h, nobody, command{kind: cmdCrowded, since: since}) == nil {
+	if !proposeExpiry(h, m, command{kind: cmdCrowded, since: since}) {
 		return false
 	}
-	l.expiring, l.expired = true, max(l.expired, since)
+	l.expired = max(l.expired, since)
 	return true
 }
 
@@ -173,8 +189,11 @@ func (m *Machine) due(h host.Group) model.Mono {
 		}
 		sooner(now.Aged-chunks[0].LastAged, m.st.settings.retentionTime)
 	}
-	if p := m.st.producers.oldest; p != nil {
-		sooner(now.Aged-p.last, model.ProducerExpiry+expireSlack)
+	if last, ok := m.st.producers.silentSince(); ok {
+		sooner(now.Aged-last, model.ProducerExpiry+expireSlack)
+	}
+	if p := m.st.producers.oldest; p != nil && compat.Active(h.Catalog()) >= compat.V7 {
+		sooner(now.Aged-p.last, model.ProducerIdle+expireSlack)
 	}
 	if wait < 0 {
 		return model.Never

@@ -26,7 +26,7 @@ func (s *state) Code(c *wire.Codec) {
 	if s.gapEnd > 0 {
 		version = compat.V5
 	}
-	if s.lostLetters.Count > 0 {
+	if s.lostLetters.Count > 0 || s.producers.fences.count > 0 {
 		version = compat.V7
 	}
 	version = compat.PartitionSnapshot.Code(c, version)
@@ -35,18 +35,10 @@ func (s *state) Code(c *wire.Codec) {
 	s.clock.Code(c)
 	codeSettings(c, &s.settings)
 	wire.Slice(c, &s.segments, codeSegment)
-	var list []*producer
-	if !c.Decoding {
-		list = make([]*producer, 0, s.producers.len())
-		for p := s.producers.oldest; p != nil; p = p.newer {
-			list = append(list, p)
-		}
-	}
-	wire.Slice(c, &list, codeProducer)
-	if c.Decoding && c.Err == nil {
-		if err := s.adopt(list); err != nil {
-			c.Fail(err)
-		}
+	if c.Decoding {
+		s.decodeProducers(c)
+	} else {
+		s.producers.encode(c)
 	}
 	tiered := version == compat.V2
 	if version >= compat.V3 {
@@ -72,6 +64,41 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	if version >= compat.V7 {
 		s.lostLetters.Code(c)
+		s.producers.codeFences(c)
+	}
+}
+
+func (s *state) decodeProducers(c *wire.Codec) {
+	var list []*producer
+	wire.Slice(c, &list, codeProducer)
+	if c.Err != nil {
+		return
+	}
+	if err := s.adopt(list); err != nil {
+		c.Fail(err)
+	}
+}
+
+func (t *producers) encode(c *wire.Codec) {
+	count := uint64(t.len())
+	wire.Uint(c, &count)
+	t.idle.encode(c)
+	for p := t.oldest; p != nil; p = p.newer {
+		codeProducer(c, &p)
+	}
+}
+
+func (t *producers) codeFences(c *wire.Codec) {
+	if !c.Decoding {
+		count := uint64(t.fences.count)
+		wire.Uint(c, &count)
+		t.fences.encode(c)
+		return
+	}
+	var list []*producer
+	wire.Slice(c, &list, codeProducer)
+	for _, p := range list {
+		t.fences.push(p)
 	}
 }
 
@@ -146,11 +173,16 @@ func (s *state) adopt(list []*producer) error {
 	}
 	s.producers = producers{}
 	last := model.Wall(math.MinInt64)
+	seen := make(map[model.ProducerID]bool, len(list))
 	for _, d := range list {
-		if d.id == 0 || d.epoch == 0 || d.last < last || s.producers.get(d.id) != nil {
+		if d.id == 0 || d.epoch == 0 || d.last < last || seen[d.id] {
 			return fmt.Errorf("producer %d, epoch %d, is out of place", d.id, d.epoch)
 		}
-		last = d.last
+		last, seen[d.id] = d.last, true
+		if s.producers.oldest == nil && len(d.ring) <= model.IdleProducerMemory {
+			s.producers.idle.push(d)
+			continue
+		}
 		p := s.producers.touch(d.id, d.last)
 		p.epoch, p.next, p.ring = d.epoch, d.next, d.ring
 	}

@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -43,7 +44,9 @@ func TestSnapshotCarriesTheWholeState(t *testing.T) {
 		n.LogTime() != m.LogTime() || n.LastAppendTime() != m.LastAppendTime() || n.Producers() != m.Producers() {
 		t.Fatalf("restored %+v", n.st)
 	}
-	for p, q := m.st.producers.oldest, n.st.producers.oldest; p != nil || q != nil; p, q = p.newer, q.newer {
+	restored := slices.Collect(n.st.producers.all())
+	for at, p := range slices.Collect(m.st.producers.all()) {
+		q := restored[at]
 		if p.id != q.id || p.epoch != q.epoch || p.next != q.next || p.last != q.last || len(p.ring) != len(q.ring) {
 			t.Fatalf("producer %+v became %+v", p, q)
 		}

@@ -70,7 +70,7 @@ func (s *state) standing(id model.ProducerID) standing {
 	if p := s.producers.get(id); p != nil {
 		return s.standingOf(p)
 	}
-	return standing{}
+	return standing{epoch: s.producers.fenceOf(id)}
 }
 
 // acceptBatch gives a stamped batch its offsets, if its stamp and sequence
@@ -111,7 +111,7 @@ func (s *state) remember(v batch.View) {
 
 // fence bars epochs older than the given one. A fence that is no news changes nothing.
 func (s *state) fence(id model.ProducerID, epoch model.Epoch) {
-	if p := s.producers.get(id); p != nil && p.epoch >= epoch {
+	if s.standing(id).epoch >= epoch {
 		return
 	}
 	s.producers.touch(id, s.clock.Aged).begin(epoch, 0)

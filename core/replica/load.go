@@ -49,10 +49,20 @@ type Applied struct {
 
 // Code implements wire.Coder.
 func (a *Applied) Code(c *wire.Codec) {
+	a.codeHead(c)
+	c.Bytes(&a.Machine)
+}
+
+// EncodeWith encodes a as if Machine held the given pieces.
+func (a *Applied) EncodeWith(c *wire.Codec, machine wire.Pieces) {
+	a.codeHead(c)
+	c.Concat(machine)
+}
+
+func (a *Applied) codeHead(c *wire.Codec) {
 	wire.Uint(c, &a.Index)
 	wire.Uint(c, &a.Term)
 	codeConf(c, &a.Conf)
-	c.Bytes(&a.Machine)
 }
 
 // Checkpoint sets the state named by the manifest.

@@ -570,6 +570,13 @@ func (r *Replica) Checkpoint() (a Applied, payload []byte) {
 
 // CheckpointPieces is Checkpoint with a payload that refers to large entries instead of copying them.
 func (r *Replica) CheckpointPieces() (a Applied, payload wire.Pieces) {
+	a, machine, payload := r.CheckpointShared()
+	a.Machine = machine.Join()
+	return a, payload
+}
+
+// CheckpointShared is CheckpointPieces with the machine's snapshot apart from a, in pieces that the machine may share.
+func (r *Replica) CheckpointShared() (a Applied, machine, payload wire.Pieces) {
 	// The log as the journal's FIFO will have it: what is durable, then the
 	// writes under way, each replacing everything from its first entry on.
 	es := r.log.entries[min(uint64(len(r.log.entries)), r.applied+1-r.log.first):]
@@ -586,5 +593,10 @@ func (r *Replica) CheckpointPieces() (a Applied, payload wire.Pieces) {
 	b := base{hard: r.hard, applied: r.applied, appliedTerm: r.appliedTerm, conf: r.conf, entries: es}
 	c := wire.NewSplit()
 	b.Code(&c)
-	return Applied{r.applied, r.appliedTerm, r.conf, r.machine.Snapshot()}, c.Pieces()
+	if sharing, ok := r.machine.(interface{ SnapshotPieces() wire.Pieces }); ok {
+		machine = sharing.SnapshotPieces()
+	} else {
+		machine = wire.Pieces{r.machine.Snapshot()}
+	}
+	return Applied{Index: r.applied, Term: r.appliedTerm, Conf: r.conf}, machine, c.Pieces()
 }

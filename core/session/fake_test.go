@@ -84,20 +84,26 @@ func (w *world) carry(s Send, serve func(call.Client) (call.ClientResult, *model
 
 // broker is a topic with producers, done as semantics has it, and nothing more.
 type broker struct {
-	w          *world
-	partitions int
-	mapVersion uint32
-	epoch      model.Epoch
-	logs       map[model.Partition]*fakeLog
-	forgets    bool // answers SEQUENCE_UNKNOWN once per partition, after the first batch
-	fault      func(call.Client) *model.Error
-	inFlight   map[model.Partition]int
-	batches    int
-	largest    uint32
+	w               *world
+	partitions      int
+	mapVersion      uint32
+	id              model.ProducerID // of the only name
+	epoch           model.Epoch
+	issuesAnonymous bool
+	logs            map[model.Partition]*fakeLog
+	forgets         bool // answers SEQUENCE_UNKNOWN once per partition, after the first batch
+	fault           func(call.Client) *model.Error
+	inFlight        map[model.Partition]int
+	batches         int
+	largest         uint32
 }
 
 type fakeLog struct {
 	messages []batch.Message
+	writers  map[model.ProducerID]*fakeWriter
+}
+
+type fakeWriter struct {
 	epoch    model.Epoch
 	expected model.Sequence
 	known    map[model.Sequence]remembered
@@ -111,15 +117,17 @@ type remembered struct {
 }
 
 func newBroker(w *world, partitions int) *broker {
-	return &broker{w: w, partitions: partitions, mapVersion: 1, logs: map[model.Partition]*fakeLog{}}
+	return &broker{w: w, partitions: partitions, mapVersion: 1, id: 1, logs: map[model.Partition]*fakeLog{}}
 }
 
 func (b *broker) log(p model.Partition) *fakeLog {
 	if b.logs[p] == nil {
-		b.logs[p] = &fakeLog{known: map[model.Sequence]remembered{}}
+		b.logs[p] = &fakeLog{writers: map[model.ProducerID]*fakeWriter{}}
 	}
 	return b.logs[p]
 }
+
+func (b *broker) forgetName() { b.id, b.epoch = b.id+1, 0 }
 
 func (b *broker) serve(c call.Client) (call.ClientResult, *model.Error) {
 	if b.fault != nil {
@@ -136,7 +144,11 @@ func (b *broker) serve(c call.Client) (call.ClientResult, *model.Error) {
 		return &call.GetTopicResult{Topic: t}, nil
 	case *call.OpenProducerCall:
 		b.epoch++
-		return &call.OpenProducerCallResult{ID: 1, Epoch: b.epoch}, nil
+		if c.Anonymous && b.issuesAnonymous {
+			id, _ := model.AnonymousProducer(b.id, b.epoch)
+			return &call.OpenProducerCallResult{ID: id, Epoch: 1}, nil
+		}
+		return &call.OpenProducerCallResult{ID: b.id, Epoch: b.epoch}, nil
 	case *call.PublishBatch:
 		return b.publish(c)
 	}
@@ -151,10 +163,11 @@ func (b *broker) publish(c *call.PublishBatch) (call.ClientResult, *model.Error)
 	if v.MapVersion() != 0 && v.MapVersion() < b.mapVersion {
 		return nil, model.Reasoned(model.Unavailable, model.ReasonStaleMap, 0, "newer count of partitions")
 	}
-	l := b.log(c.Partition)
+	log := b.log(c.Partition)
 	if v.Producer() == 0 {
-		return l.append(v), nil
+		return log.append(v), nil
 	}
+	l := log.writer(v.Producer())
 	switch {
 	case v.Epoch() < l.epoch:
 		return nil, &model.Error{Code: model.FailedPrecondition, Reason: model.ReasonFenced, Message: "older epoch"}
@@ -184,12 +197,19 @@ func (b *broker) publish(c *call.PublishBatch) (call.ClientResult, *model.Error)
 		return nil, &model.Error{Code: model.FailedPrecondition, Reason: model.ReasonSequenceGap,
 			Expected: uint64(l.expected), Message: "gap"}
 	}
-	r := l.append(v)
+	r := log.append(v)
 	l.known[v.Sequence()] = remembered{v.Count(), r.Base}
 	l.expected = v.Sequence() + model.Sequence(v.Count())
 	b.batches++
 	b.largest = max(b.largest, v.Count())
 	return r, nil
+}
+
+func (l *fakeLog) writer(id model.ProducerID) *fakeWriter {
+	if l.writers[id] == nil {
+		l.writers[id] = &fakeWriter{known: map[model.Sequence]remembered{}}
+	}
+	return l.writers[id]
 }
 
 func (l *fakeLog) append(v batch.View) *call.PublishBatchResult {

@@ -54,8 +54,8 @@ func (b *outgoing) pin(to model.Partition) {
 // twice. So the window, how many may be under way, halves at a gap and grows by
 // one after every windowStep batches in order.
 type partition struct {
-	number     model.Partition
-	epoch      model.Epoch
+	number model.Partition
+	identity
 	sequence   model.Sequence // of the next batch sent for the first time
 	batches    uint64         // sent for the first time so far
 	queue      []*outgoing
@@ -88,13 +88,13 @@ func (q *partition) next(p *Producer) (*outgoing, model.Mono) {
 			return nil, model.Never
 		case b.sent:
 			return b, b.retryAt
-		case q.recovering || q.stretched():
+		case q.recovering || q.stretched() || q.id != p.id:
 			return nil, model.Never
 		}
 		return b, 0
 	}
 	switch {
-	case q.filling == nil || q.recovering || q.stretched():
+	case q.filling == nil || q.recovering || q.stretched() || q.id != p.id:
 		return nil, model.Never
 	case p.flush, p.cfg.eager && !p.dense && len(p.flights) == 0:
 		return q.filling, 0
@@ -204,7 +204,7 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 		o.Buffer = p.cfg.Buffer(b.bytes)
 	}
 	if !p.cfg.NoProducer {
-		o.Producer, o.Epoch, o.Sequence = p.id, q.epoch, b.sequence
+		o.Producer, o.Epoch, o.Sequence = q.id, q.epoch, b.sequence
 	}
 	b.id = p.nextID()
 	q.inFlight++
@@ -275,6 +275,9 @@ func (p *Producer) refusedOrOpen(now model.Mono, q *partition, b *outgoing, err 
 		if !p.cfg.NoProducer && err.Reason != model.ReasonSequenceTooOld {
 			q.resetting = true
 		}
+		if isUnknownID(err) && q.id == p.id {
+			p.more = true
+		}
 		return
 	case err.Reason == model.ReasonSequenceUnknown && at == 0 && b.open:
 		// All before this batch was acknowledged, and the partition knows nothing of it:
@@ -331,14 +334,18 @@ func (p *Producer) drop(q *partition, b *outgoing, err *model.Error) {
 	}
 }
 
-// settle brings a partition without an epoch, or with a hole in its sequences,
-// onto the newest epoch, once nothing of it is under way.
+// settle brings a partition without an epoch, with a former ID or with a hole in its
+// sequences onto the newest identity, once nothing of it is under way.
 func (p *Producer) settle(q *partition) {
 	if p.cfg.NoProducer || p.fatal != nil {
 		return
 	}
 	if q.epoch == 0 {
-		q.epoch = p.epoch
+		q.identity = p.identity
+	}
+	hasSentBatch := len(q.queue) > 0 && q.queue[0].sent
+	if q.id != p.id && !hasSentBatch {
+		q.resetting = true
 	}
 	if !q.resetting || q.inFlight > 0 {
 		return
@@ -356,11 +363,10 @@ func (p *Producer) settle(q *partition) {
 		}
 		b.sent, b.start, b.retryAt = false, false, 0
 	}
-	if q.epoch == p.epoch {
-		p.more = true
+	if !p.newerIdentity(q) {
 		return
 	}
-	q.epoch, q.sequence = p.epoch, 0
+	q.identity, q.sequence = p.identity, 0
 	q.recovering, q.resetting = false, false
 }
 

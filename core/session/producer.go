@@ -16,6 +16,9 @@ type ProducerConfig struct {
 	// name fence each other: unless one is meant to replace the other, draw it
 	// at random. It may be empty only with NoProducer.
 	Name string
+	// Anonymous asks for an ID that takes no name in the catalog. Name must then be random: a cluster
+	// that cannot issue such an ID opens it.
+	Anonymous bool
 	// NoProducer publishes without id and sequence: one request in flight per
 	// partition, and an attempt without an answer ends in an unknown outcome.
 	NoProducer bool
@@ -113,11 +116,11 @@ type Producer struct {
 	// recreated is the topic that now has the name, while requests for the old one are in flight.
 	recreated *call.GetTopicResult
 
-	register task // OpenProducer
-	id       model.ProducerID
-	epoch    model.Epoch // newest opened; partitions may still be on older ones
-	first    model.Epoch // the first opened
-	opens    uint64      // attempts ever made: each may have raised the epoch, be it late
+	register task        // OpenProducer
+	identity             // the newest; partitions may still be on older ones
+	first    model.Epoch // the first opened under this ID
+	opens    uint64      // attempts that may have raised this ID's epoch, be it late
+	answered uint64      // those of them that succeeded
 	more     bool        // some partition waits for a newer epoch
 
 	waiting  []pending // not yet assigned to a partition
@@ -315,7 +318,7 @@ func (p *Producer) refreshAfter(now model.Mono, age time.Duration) {
 func (p *Producer) partition(n model.Partition) *partition {
 	part := p.parts[n]
 	if part == nil {
-		part = &partition{number: n, epoch: p.epoch, window: p.cfg.InFlight}
+		part = &partition{number: n, identity: p.identity, window: p.cfg.InFlight}
 		p.parts[n] = part
 		at, _ := slices.BinarySearchFunc(p.order, n, func(q *partition, n model.Partition) int {
 			return int(q.number) - int(n)
@@ -373,7 +376,7 @@ func (p *Producer) Poll(now model.Mono) []Send {
 	if p.more && p.wanted(&p.register) && p.register.ready(now) {
 		p.register.id = p.nextID()
 		p.opens++
-		sends = append(sends, Send{p.register.id, &call.OpenProducerCall{Name: p.cfg.Name}, p.cfg.TryTimeout, Route{}})
+		sends = append(sends, Send{p.register.id, p.openRequest(), p.cfg.TryTimeout, Route{}})
 	}
 	return p.publish(now, sends)
 }
@@ -588,17 +591,12 @@ func (p *Producer) registered(now model.Mono, result call.ClientResult, err *mod
 		return
 	}
 	p.register.succeeded()
-	if p.epoch > 0 && (r.ID != p.id || r.Epoch <= p.epoch || uint64(r.Epoch-p.first)%model.RecoveryEpochs >= p.opens) {
-		// More epochs went by than this producer asked for: somebody else opened
-		// the name, and this one was replaced.
+	if !p.takeIdentity(r) {
 		p.fail(&model.Error{Code: model.FailedPrecondition, Reason: model.ReasonFenced, Expected: uint64(r.Epoch),
 			Message: "producer " + p.cfg.Name + " was opened by another process; give each producer a unique name"})
 		return
 	}
-	if p.epoch == 0 {
-		p.first = r.Epoch
-	}
-	p.id, p.epoch, p.more = r.ID, r.Epoch, false
+	p.more = false
 	for _, part := range p.order {
 		p.settle(part)
 	}

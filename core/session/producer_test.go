@@ -146,7 +146,9 @@ func TestProducerUnderFaults(t *testing.T) {
 				"inflight"),
 			DeliveryTimeout: time.Duration(rapid.IntRange(1, 40).Draw(t, "delivery")) * time.Second,
 			TryTimeout:      500 * time.Millisecond,
+			Anonymous:       rapid.Bool().Draw(t, "anonymous"),
 		}, rapid.IntRange(1, 4).Draw(t, "partitions"))
+		r.b.issuesAnonymous = rapid.Bool().Draw(t, "new nodes")
 		r.lossy = rapid.SampledFrom([]float64{0, 0.05, 0.3, 0.6}).Draw(t, "lossy")
 		r.refuses = rapid.SampledFrom([]float64{0, 0.1, 0.5}).Draw(t, "refuses")
 		r.slow = rapid.SampledFrom([]time.Duration{time.Millisecond, 300 * time.Millisecond, 2 * time.Second}).Draw(t, "slow")
@@ -155,6 +157,9 @@ func TestProducerUnderFaults(t *testing.T) {
 		for i := range rapid.IntRange(1, 60).Draw(t, "messages") {
 			if i == grow && grow > 0 {
 				r.b.partitions, r.b.mapVersion = r.b.partitions+2, 2
+			}
+			if !r.b.issuesAnonymous && rapid.IntRange(0, 20).Draw(t, "forgets the name") == 20 {
+				r.b.forgetName()
 			}
 			key := rapid.SampledFrom([]string{"", "a", "b", "c", "d"}).Draw(t, "key")
 			if err := r.add(key, uint64(i)+1); err != nil {

@@ -68,7 +68,7 @@ func (p *Producer) switchTopic() {
 			}
 		}
 		// A released node may have stored this epoch's sequences in the new topic.
-		*q = partition{number: q.number, epoch: q.epoch, window: p.cfg.InFlight, resetting: !p.cfg.NoProducer}
+		*q = partition{number: q.number, identity: q.identity, window: p.cfg.InFlight, resetting: !p.cfg.NoProducer}
 		p.settle(q)
 	}
 	topic := p.recreated

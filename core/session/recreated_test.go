@@ -42,9 +42,9 @@ func (r *recreatedTopic) answer(c call.Client) (call.ClientResult, *model.Error)
 		if int(c.Partition) >= r.b.partitions {
 			return nil, model.Invalid("partition", "does not exist")
 		}
-		if l := r.b.log(c.Partition); c.Start && l.epoch == 0 { // a new partition accepts any first sequence
-			l.epoch = batch.View(c.Batch).Epoch()
-			l.expected = batch.View(c.Batch).Sequence()
+		v := batch.View(c.Batch)
+		if w := r.b.log(c.Partition).writer(v.Producer()); c.Start && w.epoch == 0 {
+			w.epoch, w.expected = v.Epoch(), v.Sequence() // a new partition accepts any first sequence
 		}
 	}
 	result, err := r.b.serve(c)

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/bits"
 	"slices"
 	"time"
@@ -274,10 +275,31 @@ func (c *Codec) Concat(p Pieces) {
 	}
 }
 
+// Share adds bytes that are encoded already and never change. With Split set, Pieces refers to them.
+func (c *Codec) Share(b []byte) {
+	if c.Split > 0 {
+		c.refer(b)
+		return
+	}
+	c.Buf = append(c.Buf, b...)
+}
+
+// EncodeShared returns v's bytes without copying those that it passes to Share. All others are copied, so v may
+// change afterwards.
+func EncodeShared(buf []byte, v Coder) Pieces {
+	c := Codec{Buf: buf, Split: math.MaxInt}
+	v.Code(&c)
+	return c.Pieces()
+}
+
+func (c *Codec) refer(b []byte) {
+	c.pieces = append(c.pieces, c.Buf[c.cut:len(c.Buf):len(c.Buf)], b)
+	c.cut, c.large = len(c.Buf), c.large+len(b)
+}
+
 func (c *Codec) put(b []byte) {
 	if c.Split > 0 && len(b) >= c.Split {
-		c.pieces = append(c.pieces, c.Buf[c.cut:len(c.Buf):len(c.Buf)], b)
-		c.cut, c.large = len(c.Buf), c.large+len(b)
+		c.refer(b)
 		return
 	}
 	c.Buf = append(c.Buf, b...)

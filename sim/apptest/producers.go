@@ -78,7 +78,9 @@ func (c *Cluster) applyProducerAlias(host string, request call.Client) (stored f
 		return func() {}
 	}
 	view := batch.View(publish.Batch)
-	if _, _, isKafkaProducer := view.Producer().Issuer(); !isKafkaProducer {
+	_, _, isAnonymous := view.Producer().Issuer()
+	isKafkaProducer := isAnonymous && publish.TopicID == 0 // the Go client names the topic's ID
+	if !isKafkaProducer {
 		return func() {}
 	}
 	p := &c.producerAliases

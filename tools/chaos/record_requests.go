@@ -39,7 +39,8 @@ func requestOf(message any) (call.Client, error) {
 	case *tapedeckv1.GetTopicRequest:
 		return &call.GetTopic{Name: req.GetTopic()}, nil
 	case *tapedeckv1.OpenProducerRequest:
-		return &call.OpenProducerCall{Name: req.GetName(), Fence: req.GetFence(), Topic: req.GetTopic()}, nil
+		return &call.OpenProducerCall{Name: req.GetName(), Fence: req.GetFence(), Topic: req.GetTopic(),
+			Anonymous: req.GetAnonymous()}, nil
 	case *tapedeckv1.CreateTopicRequest:
 		return &call.Admin{Request: &call.CreateTopic{Name: req.GetName(), Partitions: req.GetPartitions()}}, nil
 	case *tapedeckv1.CreateSubscriptionRequest:

@@ -3119,7 +3119,10 @@ type OpenProducerRequest struct {
 	// The topic to fence.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The partitions to fence (default: all).
-	Partitions    []uint32 `protobuf:"varint,4,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions []uint32 `protobuf:"varint,4,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// Ask for a new ID that takes no name in the cluster. Nodes before 0.7.0 and clusters before version 3 open
+	// the name instead, so set a random one if you may reach them. It cannot be combined with fence.
+	Anonymous     bool `protobuf:"varint,5,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3182,10 +3185,19 @@ func (x *OpenProducerRequest) GetPartitions() []uint32 {
 	return nil
 }
 
+func (x *OpenProducerRequest) GetAnonymous() bool {
+	if x != nil {
+		return x.Anonymous
+	}
+	return false
+}
+
 type OpenProducerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Epoch uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The ID has no name. Its holder raises the epoch itself, without another OpenProducer.
+	Anonymous     bool `protobuf:"varint,3,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3232,6 +3244,13 @@ func (x *OpenProducerResponse) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *OpenProducerResponse) GetAnonymous() bool {
+	if x != nil {
+		return x.Anonymous
+	}
+	return false
 }
 
 var File_tapedeck_v1_pubsub_proto protoreflect.FileDescriptor
@@ -3534,17 +3553,19 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x18LeaveSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\"\x1b\n" +
-	"\x19LeaveSubscriptionResponse\"u\n" +
+	"\x19LeaveSubscriptionResponse\"\x93\x01\n" +
 	"\x13OpenProducerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\bR\x05fence\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x03(\rR\n" +
-	"partitions\"<\n" +
+	"partitions\x12\x1c\n" +
+	"\tanonymous\x18\x05 \x01(\bR\tanonymous\"Z\n" +
 	"\x14OpenProducerResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch2\xeb\t\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1c\n" +
+	"\tanonymous\x18\x03 \x01(\bR\tanonymous2\xeb\t\n" +
 	"\rPubSubService\x12k\n" +
 	"\aPublish\x12\x1b.tapedeck.v1.PublishRequest\x1a\x1c.tapedeck.v1.PublishResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v1/topics/{topic}/publish\x12S\n" +
 	"\fPublishBatch\x12 .tapedeck.v1.PublishBatchRequest\x1a!.tapedeck.v1.PublishBatchResponse\x12c\n" +

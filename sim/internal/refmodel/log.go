@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -47,7 +48,8 @@ func (l *partitionLog) setWriter(id model.ProducerID, w writer) {
 
 func (s *step) openProducer(q *call.OpenProducerCall) {
 	var t *topic
-	if q.Fence {
+	s.refuseIf(q.Fence && q.Anonymous, model.InvalidArgument)
+	if q.Fence && !q.Anonymous {
 		t = s.needTopic(q.Topic, q.Partitions...)
 	}
 	if s.refused() {
@@ -58,6 +60,12 @@ func (s *step) openProducer(q *call.OpenProducerCall) {
 		owner = caller.Principal
 	}
 	s.producers = slices.Clone(s.producers)
+	if q.Anonymous {
+		expect(!got.ID.IsNamed() && s.producer(got.ID) == nil, "producer ID %d has a name or is in use", got.ID)
+		expectEqual("epoch", got.Epoch, 1)
+		s.producers = append(s.producers, producer{owner: owner, id: got.ID, epoch: math.MaxUint64})
+		return
+	}
 	p := find(s.producers, func(p *producer) bool { return p.name == q.Name && p.owner == owner })
 	if p == nil {
 		expect(got.ID != 0 && s.producer(got.ID) == nil, "producer ID %d is in use", got.ID)

@@ -50,7 +50,7 @@ export const clientOptions = settings<ClientOptions>("Client", {
 });
 
 export interface ProducerOptions {
-  /** A producer fences earlier producers of the same name. Default: a random name. */
+  /** A producer fences earlier producers of the same name. By default it has no name. */
   name?: string;
   /** How long an idle partition waits for more messages before it sends a batch. Default: 2. */
   lingerMs?: number;

@@ -4,8 +4,8 @@ import { Condition, within } from "./async.js";
 import type { Connection } from "./connection.js";
 import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
 import { partitionFor } from "./hash.js";
+import { Identities, type Identity } from "./identity.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
-import { randomName } from "./name.js";
 import { checkSignalOnly, type ProducerOptions } from "./options.js";
 import { onAbort } from "./signal.js";
 
@@ -39,7 +39,7 @@ interface Partition {
   queue: Pending[];
   /** Cancels the sender. Set while the partition has pending messages. */
   sender?: AbortController;
-  epoch: bigint;
+  identity: Identity | undefined;
   sequence: bigint;
   needsEpoch: boolean;
   /** Set after a failed attempt, so that messages without a key avoid the partition. */
@@ -81,12 +81,7 @@ export class Producer {
   #recreated: GetTopicResponse | undefined;
   #accepted = 0;
   #refreshAt = performance.now() + topicRefreshMs;
-  #id = 0n;
-  #epoch = 0n;
-  #firstEpoch = 0n;
-  /** Every attempt may have raised the epoch, even without a response. */
-  #openAttempts = 0n;
-  #opening: Promise<void> | undefined;
+  readonly #identities: Identities;
   #keylessPartition: number;
   #requests = 0;
   #pendingMessages = 0;
@@ -98,7 +93,7 @@ export class Producer {
     const { signal } = options;
     const start = { signal, timeoutMs: connection.startTimeoutMs };
     const producer = new Producer(connection, await connection.admin.getTopic({ topic }, start), options);
-    await connection.retry(() => producer.#nextEpoch(), start);
+    await connection.retry(() => producer.#identities.open(), start);
     producer.#stopWatching = onAbort(signal, producer.#abort);
     if (signal?.aborted) producer.#abort();
     return producer;
@@ -108,8 +103,8 @@ export class Producer {
     this.#connection = connection;
     this.#topic = topic;
     this.#keylessPartition = Math.floor(Math.random() * topic.partitions.length);
+    this.#identities = new Identities(connection, options.name, options.signal);
     this.#options = {
-      name: options.name ?? randomName(),
       lingerMs: integer("lingerMs", options.lingerMs ?? 2, 0),
       maxBatchMessages: integer("maxBatchMessages", options.maxBatchMessages ?? 4096, 1, 4096),
       maxBatchBytes: integer("maxBatchBytes", options.maxBatchBytes ?? 512 << 10, 1, 1 << 20),
@@ -210,7 +205,7 @@ export class Producer {
     );
     let partition = this.#partitions.get(number);
     if (!partition) {
-      partition = { number, queue: [], epoch: 0n, sequence: 0n, needsEpoch: true, failing: false };
+      partition = { number, queue: [], identity: undefined, sequence: 0n, needsEpoch: true, failing: false };
       this.#partitions.set(number, partition);
     }
     if (partition.queue.length + 1 >= this.#options.maxBatchMessages) this.#moveKeylessFrom(number);
@@ -293,7 +288,8 @@ export class Producer {
       } catch (cause) {
         const error = TapedeckError.from(cause);
         partition.needsEpoch = true;
-        if (error.reason === "FENCED") this.#fatal ??= this.#fenced();
+        if (error.reason === "FENCED") this.#fatal ??= this.#identities.fenced();
+        if (error.field === "producer.id") this.#identities.refused(partition.identity);
         const movesToNewTopic = this.#recreated && error.code === Code.NotFound && !error.outcomeUnknown;
         if (movesToNewTopic) partition.queue.unshift(...batch.splice(0));
         for (const message of batch) message.reject(error);
@@ -328,18 +324,20 @@ export class Producer {
     const { name, topicId } = this.#topic;
     const request = { topic: name, topicId, partition: partition.number, messages: batch.map(({ wire }) => wire) };
     let start = false;
+    // Only the new ID of a forgotten name can be fenced. A batch keeps its ID over all attempts.
+    if (partition.identity?.id !== this.#identities.newest.id) partition.needsEpoch = true;
     return this.#connection.retry(
       async (call, mayBeAppended) => {
         if (this.#recreated) throw recreatedError(name);
         if (partition.needsEpoch) {
           const giveUp = () => notSent(signal, "the producer could not be opened in time");
-          if (partition.epoch === this.#epoch) await within((this.#opening ??= this.#nextEpoch()), call, giveUp);
-          Object.assign(partition, { epoch: this.#epoch, sequence: 0n, needsEpoch: false });
+          const identity = await within(this.#identities.newerThan(partition.identity), call, giveUp);
+          Object.assign(partition, { identity, sequence: 0n, needsEpoch: false });
         }
         while (this.#requests >= maxRequests) await this.#requestEnded.wait();
         this.#requests++;
         try {
-          const producer = { id: this.#id, epoch: partition.epoch, sequence: partition.sequence, start };
+          const producer = { ...partition.identity, sequence: partition.sequence, start };
           const { results } = await this.#connection.pubsubOnce.publish({ ...request, producer }, call);
           if (results.length !== batch.length)
             throw new TapedeckError(Code.Internal, "the response has the wrong number of results");
@@ -373,29 +371,5 @@ export class Producer {
       throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
     }
     if (this.#recreated) throw recreatedError(this.#topic.name);
-  }
-
-  /** Makes one attempt to open a newer epoch. */
-  async #nextEpoch(): Promise<void> {
-    const { name, signal } = this.#options;
-    this.#openAttempts++;
-    try {
-      const { id, epoch } = await this.#connection.pubsubOnce.openProducer(
-        { name },
-        { signal, timeoutMs: this.#connection.attemptTimeoutMs },
-      );
-      // If more epochs have passed than this producer requested, another process has opened the name.
-      if (this.#epoch > 0n && (id !== this.#id || epoch - this.#firstEpoch >= this.#openAttempts)) throw this.#fenced();
-      this.#firstEpoch ||= epoch;
-      [this.#id, this.#epoch] = [id, epoch];
-    } finally {
-      this.#opening = undefined;
-    }
-  }
-
-  #fenced(): TapedeckError {
-    return new TapedeckError(Code.FailedPrecondition, `another process has opened producer ${this.#options.name}`, {
-      reason: "FENCED",
-    });
   }
 }

@@ -68,7 +68,7 @@ export class Scheduler {
   async #open(signal?: AbortSignal): Promise<PooledProducer> {
     const connection = this.#connection;
     const { id, epoch } = await connection.retry(
-      (call) => connection.pubsubOnce.openProducer({ name: randomName() }, call),
+      (call) => connection.pubsubOnce.openProducer({ name: randomName(), anonymous: true }, call),
       { signal },
     );
     return { id, epoch, next: new Map() };

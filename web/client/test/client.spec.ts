@@ -10,10 +10,11 @@ import { expect, test } from "@playwright/test";
 import { build, type Rolldown } from "vite";
 import { Cluster, range, root } from "../../testing/cluster.js";
 import { AckResponseSchema, CleanupPolicy, Mode, type AckRequest } from "../src/api.js";
+import type { OpenProducerRequest, OpenProducerResponse } from "../src/api.js";
 import { Connection } from "../src/connection.js";
 import { TapedeckError } from "../src/errors.js";
 import { ErrorInfoSchema, RetryInfoSchema } from "../src/gen/google/rpc/error_details_pb.js";
-import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery } from "../src/index.js";
+import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery, type Producer } from "../src/index.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -199,6 +200,63 @@ test.describe("producer", () => {
     expect(await old.publish({})).toMatchObject({ offset: 0n });
     await (await client.producer(topic, { name: "billing" })).publish({});
     for (let i = 0; i < 2; i++) await expect(old.publish({})).rejects.toMatchObject({ reason: "FENCED" });
+  });
+
+  /**
+   * Returns a client whose next publish after `outage` times out, although it is stored. With `olderNode`, nodes seem
+   * to ignore `anonymous`. After `forget`, they seem to have forgotten every name.
+   */
+  function failingClient(olderNode: boolean) {
+    const state = { losesResponses: false, suffix: "", opened: [] as OpenProducerResponse[] };
+    const interceptor: Interceptor = (next) => async (request) => {
+      const opens = request.method.name === "OpenProducer";
+      if (opens) {
+        const message = request.message as OpenProducerRequest;
+        message.name += state.suffix;
+        message.anonymous &&= !olderNode;
+      }
+      const response = await next(request);
+      if (opens) state.opened.push(response.message as OpenProducerResponse);
+      if (request.method.name === "Publish" && state.losesResponses) throw lostResponse();
+      return response;
+    };
+    const outage = async (producer: Producer) => {
+      state.losesResponses = true;
+      await expect(producer.publish({})).rejects.toMatchObject({ outcomeUnknown: true });
+      state.losesResponses = false;
+    };
+    const forget = () => (state.suffix += "-new");
+    return { failing: connect({ interceptors: [interceptor] }), opened: state.opened, outage, forget };
+  }
+
+  test("takes no name by default, and raises its own epoch after a timeout", async () => {
+    const { topic } = await setUp();
+    const { failing, opened, outage } = failingClient(false);
+    const producer = await failing.producer(topic, { deliveryTimeoutMs: 1500 });
+    await outage(producer);
+    expect(await producer.publish({})).toMatchObject({ offset: 1n, duplicate: false });
+    expect(opened).toMatchObject([{ anonymous: true }]);
+  });
+
+  for (const name of [undefined, "forgotten"]) {
+    test(`continues after a timeout when its ${name ? "chosen" : "random"} name is forgotten`, async () => {
+      const { topic } = await setUp();
+      const { failing, opened, outage, forget } = failingClient(true);
+      const producer = await failing.producer(topic, { name, deliveryTimeoutMs: 1500 });
+      forget();
+      await outage(producer);
+      expect(await producer.publish({})).toMatchObject({ offset: 1n, duplicate: false });
+      expect(opened[1]!.id).not.toBe(opened[0]!.id);
+    });
+  }
+
+  test("stops when another process has opened its forgotten name", async () => {
+    const { topic } = await setUp();
+    const { failing, outage, forget } = failingClient(false);
+    const producer = await failing.producer(topic, { name: "replaced", deliveryTimeoutMs: 1500 });
+    await client.producer(topic, { name: "replaced" + forget() });
+    await outage(producer);
+    await expect(producer.publish({})).rejects.toMatchObject({ reason: "FENCED" });
   });
 
   test("limits its queue, spreads keyless messages and aborts", async () => {

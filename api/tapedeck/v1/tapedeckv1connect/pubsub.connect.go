@@ -166,7 +166,7 @@ type PubSubServiceClient interface {
 	Seek(context.Context, *v1.SeekRequest) (*v1.SeekResponse, error)
 	// LeaveSubscription ends a member's session and immediately reassigns its partitions.
 	LeaveSubscription(context.Context, *v1.LeaveSubscriptionRequest) (*v1.LeaveSubscriptionResponse, error)
-	// OpenProducer returns the ID for a producer name and increments its epoch.
+	// OpenProducer returns the ID for a producer name and increments its epoch, or returns a new anonymous ID.
 	OpenProducer(context.Context, *v1.OpenProducerRequest) (*v1.OpenProducerResponse, error)
 }
 
@@ -229,7 +229,7 @@ type PubSubServiceHandler interface {
 	Seek(context.Context, *v1.SeekRequest) (*v1.SeekResponse, error)
 	// LeaveSubscription ends a member's session and immediately reassigns its partitions.
 	LeaveSubscription(context.Context, *v1.LeaveSubscriptionRequest) (*v1.LeaveSubscriptionResponse, error)
-	// OpenProducer returns the ID for a producer name and increments its epoch.
+	// OpenProducer returns the ID for a producer name and increments its epoch, or returns a new anonymous ID.
 	OpenProducer(context.Context, *v1.OpenProducerRequest) (*v1.OpenProducerResponse, error)
 }
 

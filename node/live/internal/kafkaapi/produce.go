@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -205,7 +204,7 @@ func produceError(err *model.Error, a *pendingAppend) *kafka.Error {
 	return &kafka.Error{Code: code, Message: err.Message}
 }
 
-// initProducerID derives a new ID from the next epoch of a producer name; see model.AnonymousProducer.
+// initProducerID issues an ID without a name; see model.AnonymousProducer.
 // Like Kafka, it ignores the current ID and epoch that a producer without transactions sends from version 3 on.
 func (r *request) initProducerID(req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerEpoch = -1
@@ -214,17 +213,13 @@ func (r *request) initProducerID(req *kmsg.InitProducerIDRequest, resp *kmsg.Ini
 		r.noteTransactions()
 		return
 	}
-	issuer := r.server.issuer.Load()
-	opened, err := submit[*call.OpenProducerCallResult](r.ctx, r,
-		&call.OpenProducerCall{Name: fmt.Sprintf("kafka-producers.%d", issuer)}, 0)
-	code := kafka.CoordinatorLoadInProgress // clients retry
+	opened, err := submit[*call.OpenProducerCallResult](r.ctx, r, &call.OpenProducerCall{Anonymous: true}, 0)
 	if err == nil {
-		if id, ok := model.AnonymousProducer(opened.ID, opened.Epoch); ok {
-			resp.ProducerID, resp.ProducerEpoch = int64(id), 0
-			return
-		}
-		r.server.issuer.CompareAndSwap(issuer, issuer+1) // this name has no IDs left
-	} else if err.Code == model.PermissionDenied {
+		resp.ProducerID, resp.ProducerEpoch = int64(opened.ID), 0
+		return
+	}
+	code := kafka.CoordinatorLoadInProgress // clients retry
+	if err.Code == model.PermissionDenied {
 		code = kafka.ClusterAuthorizationFailed
 	}
 	resp.ErrorCode = r.code(code)

@@ -56,7 +56,6 @@ type Server struct {
 	keyService atomic.Int32  // whom it gives records with key order; see ReleaseKeys
 
 	transcoders chan struct{} // limits the batches that are decompressed at a time
-	issuer      atomic.Uint64 // see initProducerID
 	referrals   atomic.Uint64 // see otherBroker
 
 	connections                prometheus.Gauge

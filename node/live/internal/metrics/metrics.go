@@ -233,6 +233,7 @@ func loads(to monitor.Sink, s *core.Shard) {
 	to.Gauge("tapedeck_dead_letters_waiting",
 		"Messages whose dead-letter topic is missing or has been unavailable for ten seconds.")(float64(l.DeadLetters))
 	reportDeadLetters(to, s)
+	reportProducers(to, &l)
 	reportGroupLosses(to, s)
 	to.Gauge("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.")(monitor.One(l.DiskLow))
 	to.Gauge("tapedeck_disk_hangs",

@@ -113,12 +113,13 @@ func (n pubsub) OpenProducer(
 ) (*tapedeckv1.OpenProducerResponse, error) {
 	r, err := askFor[*call.OpenProducerCallResult](ctx, n.Dispatcher, &call.OpenProducerCall{
 		Name: req.GetName(), Fence: req.GetFence(), Topic: req.GetTopic(),
-		Partitions: numbers[model.Partition](req.GetPartitions()),
+		Partitions: numbers[model.Partition](req.GetPartitions()), Anonymous: req.GetAnonymous(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.OpenProducerResponse{Id: uint64(r.ID), Epoch: uint64(r.Epoch)}, nil
+	_, _, anonymous := r.ID.Issuer()
+	return &tapedeckv1.OpenProducerResponse{Id: uint64(r.ID), Epoch: uint64(r.Epoch), Anonymous: anonymous}, nil
 }
 
 func (d *Dispatcher) pullResponse(ctx context.Context, form admission.Form, r *call.PullResult,

@@ -45,6 +45,7 @@ var (
 	letterCheck     = contract{"every lost dead letter is counted", lostLetters}
 	progressCheck   = contract{"work gets done", drawnProgress}
 	lossCheck       = contract{"deleted messages are counted and reported", losses}
+	namesCheck      = contract{"forgotten producers are fenced and deduplicated", producerNames}
 )
 
 // compactionEvery is the share of the contract numbers that also run compactionCheck.
@@ -67,6 +68,9 @@ const livenessEvery = 4
 
 // letterEvery is the share of the contract numbers that also run letterCheck.
 const letterEvery = 4
+
+// namesEvery is the share of the contract numbers that also run namesCheck.
+const namesEvery = 4
 
 // contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
 // the place of any that the model or the fault run covers.
@@ -153,6 +157,9 @@ func Run(parent *world.World) {
 	}
 	if parent.Opts.Load.Contract%letterEvery == 1 {
 		runOne(parent, letterCheck)
+	}
+	if parent.Opts.Load.Contract%namesEvery == 2 {
+		runOne(parent, namesCheck)
 	}
 }
 

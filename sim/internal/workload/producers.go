@@ -33,6 +33,7 @@ func (r *Runner) startProducer(topic string, number int, every time.Duration) {
 	c := r.NewClient(name)
 	s := session.NewProducer(session.ProducerConfig{
 		Topic: topic, Name: name, Seed: c.rand.Uint64(),
+		Anonymous:   r.World.Stream("anonymous "+name).IntN(2) == 0,
 		Compression: r.World.Opts.Load.Compression(number), Pack: world.Compress,
 		Linger:           random.Pick(c.rand, 0, c.rand.Between(0, 20*time.Millisecond)-time.Nanosecond),
 		MaxBatchMessages: random.Pick(c.rand, 1, 3, 100),

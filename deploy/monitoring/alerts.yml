@@ -175,6 +175,19 @@ groups:
         annotations:
           summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of a limit on the size of metadata"
           runbook: docs/operations/runbook.md#tapedeckmetadatanearlimit
+      - alert: TapedeckProducerNamesNearLimit
+        # No name leaves the catalog before its limit, so the alert ends when no more are added.
+        expr: |
+          max by (job) (tapedeck_producer_names_limit_used_ratio) > 0.8
+          and (
+            max by (job) (delta(tapedeck_producer_names_limit_used_ratio[1d])) > 0
+            or max by (job) (increase(tapedeck_producer_names_forgotten_total{kind="chosen"}[1d])) > 0
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Producer names use {{ $value | humanizePercentage }} of their limit, and more are being opened"
+          runbook: docs/operations/runbook.md#tapedeckproducernamesnearlimit
       - alert: TapedeckObjectStoreDown
         expr: tapedeck_object_store_up == 0
         for: 5m

@@ -64,6 +64,11 @@ TapedeckScrubOverdue:
   - ['tapedeck_scrub_age_seconds', 0+60x200, 700000+60x200]
 TapedeckMetadataNearLimit:
   - ['tapedeck_snapshot_limit_used_ratio', 0.5+0x200, 0.8+0x200]
+TapedeckProducerNamesNearLimit:
+  - ['tapedeck_producer_names_limit_used_ratio', 0.5+0.001x200, 0.7+0.001x200]
+TapedeckProducerNamesNearLimit/full:
+  - ['tapedeck_producer_names_limit_used_ratio', 1+0x200, 1+0x200]
+  - ['tapedeck_producer_names_forgotten_total{kind="chosen"}', 5+0x200, 5+1x200]
 TapedeckObjectStoreDown:
   - ['tapedeck_object_store_up', 1+0x200, 0+0x200]
 TapedeckBackupBehind:

@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/producernames"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
@@ -72,7 +73,7 @@ type Gateway struct {
 	redrives   nodelimit.Budget
 
 	window appendWindow
-	names  producerNames
+	names  producernames.Service
 }
 
 // New makes a gateway.
@@ -84,7 +85,6 @@ func New(cfg Config, h Host) *Gateway {
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
 	g.watcher = watch.New(watchHost{h, g}, g.node.Watermarks(), cfg.Probe)
 	g.pulls.Watcher = g.watcher
-	g.names.renewing = map[model.ProducerID]bool{}
 	g.ownCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
 	return g
 }

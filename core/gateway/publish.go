@@ -31,8 +31,8 @@ func (g *Gateway) opened(rq *request, topic string, id model.TopicID, n named, p
 		g.reply(rq, nil, err)
 		return
 	}
-	if p != 0 {
-		renewName(g, p)
+	if toRenew, isDue := g.names.Due(g.h.Catalog(), p); isDue {
+		g.names.Renew(namesHost{requestHost{g, rq}}, toRenew)
 	}
 	find(g, rq, func(c model.Catalog) (*model.Topic, *model.Error) {
 		t, err := lookTopicWithID(topic, id, n)(c)
@@ -323,7 +323,7 @@ func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 // cannot be fenced is refused before the epoch rises.
 func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
 	if c.Anonymous {
-		openAnonymous(g, rq, c)
+		g.names.OpenAnonymous(namesHost{requestHost{g, rq}}, c)
 		return
 	}
 	if !c.Fence {

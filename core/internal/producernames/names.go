@@ -1,0 +1,93 @@
+// Package producernames is a gateway's part in keeping the catalog's producer names few and current. It issues
+// anonymous IDs, which take no name, and renews the names of producers that publish, so that the catalog forgets
+// others first.
+package producernames
+
+import (
+	"fmt"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// maxRenewals bounds the renewals under way. A producer that finds no room is renewed at a later publish.
+const maxRenewals = 64
+
+// Host is a gateway, acting for one request.
+type Host interface {
+	Catalog() model.Catalog
+	Reply(result call.ClientResult, err *model.Error)
+	// RequireFeature runs then if the cluster version has the feature, and otherwise refuses the request.
+	RequireFeature(f compat.Feature, then func())
+	// OpenName opens a name for the request's caller. An error is the request's reply.
+	OpenName(name string, then func(*call.OpenProducerCallResult))
+	// SendDetached sends a command to the metadata group, and runs done at its end, even after the request's.
+	SendDetached(req call.Request, done func())
+}
+
+// Service is one gateway's. Its zero value is ready.
+type Service struct {
+	issuer   int // numbers the name from which anonymous IDs are made; lower ones have no IDs left
+	renewing map[model.ProducerID]bool
+}
+
+// OpenAnonymous replies with a new anonymous ID. Nodes before cluster version 3 would refuse that, so it then opens
+// the call's name, as a node before 0.7.0 does.
+func (s *Service) OpenAnonymous(h Host, c *call.OpenProducerCall) {
+	openName := func() {
+		h.OpenName(c.Name, func(opened *call.OpenProducerCallResult) { h.Reply(opened, nil) })
+	}
+	if c.Fence {
+		h.Reply(nil, model.Invalid("fence", "cannot be set with anonymous; only a name has earlier producers"))
+		return
+	}
+	if c.Name != "" && compat.Active(h.Catalog()) < compat.V3 {
+		openName()
+		return
+	}
+	h.RequireFeature(compat.Feature{Name: "an anonymous producer", Since: compat.V3}, func() {
+		number := s.issuer
+		h.OpenName(fmt.Sprintf("anonymous-producers.%d", number), func(issuer *call.OpenProducerCallResult) {
+			if id, ok := model.AnonymousProducer(issuer.ID, issuer.Epoch); ok {
+				h.Reply(&call.OpenProducerCallResult{ID: id, Epoch: 1}, nil)
+				return
+			}
+			if _, canIssue := model.AnonymousProducer(issuer.ID, 1); !canIssue {
+				openName() // dozens of restores have skipped all the IDs that fit
+				return
+			}
+			s.issuer = max(s.issuer, number+1)
+			s.OpenAnonymous(h, c)
+		})
+	})
+}
+
+type renewingCatalog interface {
+	ProducerToRenew(id model.ProducerID) (model.ProducerID, bool)
+}
+
+// Due returns the named producer that a publish with the given ID should renew, if any.
+func (s *Service) Due(c model.Catalog, producer model.ProducerID) (model.ProducerID, bool) {
+	catalog, ok := c.(renewingCatalog)
+	if !ok || producer == 0 {
+		return 0, false
+	}
+	id, isDue := catalog.ProducerToRenew(producer)
+	if !isDue || s.renewing[id] || len(s.renewing) >= maxRenewals {
+		return 0, false
+	}
+	return id, true
+}
+
+// Renew renews a name that is due. The publish does not wait for it, and after a failure a later one tries again.
+func (s *Service) Renew(h Host, id model.ProducerID) {
+	if s.renewing == nil {
+		s.renewing = map[model.ProducerID]bool{}
+	}
+	s.renewing[id] = true
+	h.SendDetached(&call.RenewProducer{ID: id}, func() { delete(s.renewing, id) })
+}
+
+// Renewals is the number of renewals under way.
+func (s *Service) Renewals() int { return len(s.renewing) }

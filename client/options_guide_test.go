@@ -112,7 +112,7 @@ func actualDefaults(t *testing.T) map[string]string {
 		"WithInFlight":        fmt.Sprint(producer("InFlight")),
 		"WithDeliveryTimeout": duration(producer("DeliveryTimeout")),
 		"WithCompression":     wordIf(field(p, "s.cfg.Compression").IsZero(), "None"),
-		"WithProducerName":    random(p, producers[1], "s.cfg.Name"),
+		"WithProducerName":    wordIf(field(p, "s.cfg.Anonymous").Bool(), "None"),
 		"WithoutIdempotence":  wordIf(field(p, "s.cfg.NoProducer").IsZero(), "Off"),
 
 		"WithConcurrency":        fmt.Sprint(max(1, field(s, "cfg.concurrency").Int())),

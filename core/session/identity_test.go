@@ -17,7 +17,7 @@ func (r *rig) outage(t *testing.T) *model.Error {
 		}
 		return nil
 	}
-	r.publish("k")
+	_ = r.publish("k")
 	r.b.fault = nil
 	err := r.publish("k")
 	r.check(t)
@@ -39,7 +39,7 @@ func TestAProducerContinuesWhenItsNameIsForgotten(t *testing.T) {
 		keys := []string{"a", "b", "c", "d", "e", "f", "g", "k"}
 		for range 3 {
 			for _, key := range keys {
-				r.publish(key)
+				_ = r.publish(key)
 			}
 			r.b.forgetName()
 			if err := r.outage(t); err != nil {

@@ -43,7 +43,7 @@ func playAll(t *testing.T, list []incident, kinds ...string) {
 			t.Run(kind, func(t *testing.T) { playIncidents(t, list, newConsumer(t, s, kind), turn, m, browser) })
 		})
 	}
-	running.Go(func() { t.Run("lost-dead-letter", func(t *testing.T) { loseDeadLetter(t, s) }) })
+	running.Go(func() { t.Run("lost-dead-letter", func(t *testing.T) { loseDeadLetter(t, s, browser) }) })
 	running.Wait()
 	m.checkAlerts(t)
 }
@@ -310,16 +310,16 @@ func (c *testCase) finish() {
 func (c *testCase) screenshot(cause string) {
 	looksLikeGo := c.kind == typescript || (c.kind == python && cause != "healthy" && cause != "hung")
 	if !looksLikeGo && cause != "ok" && cause != "behind" {
-		c.saveScreenshot(c.t, c.browser, c.cluster.Nodes[0], c.topic.name+"."+cause)
+		saveScreenshot(c.t, c.browser, c.cluster.Nodes[0], c.ref, c.topic.name+"."+cause)
 	}
 }
 
-// saveScreenshot saves the subscription's page and the console's first page, unless browser is nil.
-func (c *testCase) saveScreenshot(t *testing.T, browser *process, n *harness.Node, name string) {
+// saveScreenshot saves a subscription's page and the console's first page, unless browser is nil.
+func saveScreenshot(t *testing.T, browser *process, n *harness.Node, ref, name string) {
 	if browser == nil {
 		return
 	}
 	console, file := "http://"+n.Address+"/console/", filepath.Join(os.Getenv("SCREENSHOTS"), name)
-	browser.command(t, console+"subscriptions/"+c.ref, file+".png")
+	browser.command(t, console+"subscriptions/"+ref, file+".png")
 	browser.command(t, console, file+".first-page.png")
 }

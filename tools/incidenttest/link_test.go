@@ -243,8 +243,7 @@ func playLinkIncident(t *testing.T, l *linkedSite, incident linkIncident) {
 			t.Errorf("the status of %s does not say %q:\n%s", n.ID, incident.status, status)
 		}
 	}
-	page := &testCase{subscription: &subscription{ref: topic + "/go-ordered"}}
-	page.saveScreenshot(t, browser, observer, "link-"+filepath.Base(t.Name()))
+	saveScreenshot(t, browser, observer, topic+"/go-ordered", "link-"+filepath.Base(t.Name()))
 
 	l.setLinksOf("n2", harness.LinkFault{})
 	check(t, l.cluster.CLI().RunAll(t.Context(), "cluster wait --within 1m"))

@@ -73,6 +73,7 @@ func TestIntegrationLoss(t *testing.T) {
 			`tapedeck_consumer_group_lost_total{group="etl"} 1000`,
 			`tapedeck_consumer_group_recent_loss{group="etl"} 1`)
 	})
+	saveScreenshot(t, startBrowser(t), s.cluster.Nodes[0], unused.ref, "lost-messages")
 }
 
 // commit sets the offsets of the consumer group etl.

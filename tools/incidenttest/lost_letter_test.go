@@ -17,7 +17,7 @@ import (
 // loseDeadLetter lets retention delete three dead letters: one that waits, one that was dismissed, and one in a topic
 // that a Pub/Sub subscription consumes. Only the first is announced and counted, although somebody has looked at it.
 // The tests in deploy check the alerts' rules.
-func loseDeadLetter(t *testing.T, s *site) {
+func loseDeadLetter(t *testing.T, s *site, browser *process) {
 	tapedeck := func(command string) string {
 		t.Helper()
 		args := append(strings.Fields(command), "--server", s.cluster.Nodes[0].Address)
@@ -77,6 +77,7 @@ func loseDeadLetter(t *testing.T, s *site) {
 		}
 	}
 	awaitMetric("lost", waiting+".dead", 1)
+	saveScreenshot(t, browser, s.cluster.Nodes[0], waiting+"/work", "lost-dead-letter")
 	for _, command := range []string{"dlq list " + waiting + ".dead", "dlq redrive " + waiting + ".dead",
 		"subscription get " + waiting + "/work"} {
 		if out := tapedeck(command); !strings.Contains(out, "retention has deleted at most 1 waiting dead letter,") {

@@ -80,7 +80,7 @@ func (g *Gateway) describePart(rq *request, id model.GroupID, locate *model.Star
 		}
 		l := resp.(*call.Located)
 		st.LogStart, st.HighWatermark, st.Bytes = l.LogStart, l.HighWatermark, l.Bytes
-		missing := withCutReplicas(g, id, l.Missing)
+		missing := withCutReplicas(g.h.Catalog(), id, g.node.CutLinks(), l.Missing)
 		st.AtRisk = st.AtRisk || len(missing) > 0
 		// With a lost range no replica is healthy, although each still counts toward the quorum.
 		st.AtRisk = st.AtRisk || slices.ContainsFunc(l.Warnings, call.IsDataLoss)

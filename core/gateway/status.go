@@ -3,6 +3,7 @@ package gateway
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -38,16 +39,16 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 
 // withCutReplicas adds one end of each cut link between a partition's replicas to those that are behind. The two cannot
 // form a quorum with each other.
-func withCutReplicas(g *Gateway, id model.GroupID, behind []model.NodeID) []model.NodeID {
-	group, ok := g.h.Catalog().Group(id)
+func withCutReplicas(cat model.Catalog, id model.GroupID, cut []call.Link, behind []model.NodeID) []model.NodeID {
+	group, ok := cat.Group(id)
 	if !ok {
 		return behind
 	}
 	counts := func(n model.NodeID) bool {
 		isOnNode := func(r model.Replica) bool { return r.Node == n }
-		return slices.ContainsFunc(group.Replicas, isOnNode) && !slices.Contains(behind, n) && g.serves(n)
+		return slices.ContainsFunc(group.Replicas, isOnNode) && !slices.Contains(behind, n)
 	}
-	for _, link := range g.node.CutLinks() {
+	for _, link := range cut {
 		if counts(link.A) && counts(link.B) {
 			behind = append(slices.Clone(behind), link.B)
 		}

@@ -22,7 +22,8 @@ func TestIntegrationSubscriptionAlerts(t *testing.T) {
 	check(t, yaml.Unmarshal([]byte(readFile(t, "testdata/incidents.yml")), &incidents))
 	var tests []object
 	for title, incident := range incidents {
-		var input, checks []object
+		var checks []object
+		input := []object{{"series": `up{job="tapedeck"}`, "values": "1x600"}}
 		for series, values := range incident.Series {
 			if !strings.HasPrefix(series, "tapedeck_") {
 				series = "tapedeck_subscription_" + series

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
+	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
 )
 
@@ -55,6 +56,17 @@ func readOpenSegments(f disk.FS) map[model.GroupID]segment.SavedIndexes {
 		byGroup[g.group] = g.indexes
 	}
 	return byGroup
+}
+
+// verifyOpenSegments reports a corrupt file. A start does without it, but the disk has damaged data that was synced.
+func (h *Host) verifyOpenSegments(r *Report) error {
+	_, err := readFile(h.cfg.FS, OpenSegmentsFile)
+	var refused *record.Refused
+	if !errors.As(err, &refused) {
+		return err
+	}
+	r.say(refused.File, refused.Position, "%s; delete this file, which only makes a start faster", refused.Cause)
+	return nil
 }
 
 // saveOpenSegments writes the file if its content has changed. It runs on the checkpoint's lane.

@@ -87,7 +87,11 @@ func Verify(f disk.FS, e record.Engine) (*Report, error) {
 	if err := h.verifyJournal(r, e); err != nil {
 		return nil, err
 	}
-	return r, h.verifySegments(r)
+	if err := h.verifySegments(r); err != nil {
+		return nil, err
+	}
+	// This comes last, because damage here must not keep the segments from being checked.
+	return r, h.verifyOpenSegments(r)
 }
 
 func (h *Host) manifestOnly(r *Report) error {

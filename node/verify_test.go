@@ -43,7 +43,7 @@ func TestVerifySeesEveryKindOfDamage(t *testing.T) {
 		if strings.HasPrefix(f.Name, "checkpoint-") && strings.HasPrefix(before[i+1].Name, "checkpoint-") {
 			continue // not the last: a crash kept it from going
 		}
-		if f.Name == "RESERVE" || f.Name == node.ScrubFile || f.Name == node.OpenSegmentsFile {
+		if f.Name == "RESERVE" || f.Name == node.ScrubFile {
 			continue // the node needs nothing of their content
 		}
 		for bit := int64(5); bit < f.Size*8; bit += 211 {

@@ -115,9 +115,6 @@ func (c *cluster) corruptFiles(n *world.Node) {
 		c.require(copied.FlipBit(f.Name, bit) == nil, "cannot damage %s", f.Name)
 		report, err := node.Verify(copied.FS(), c.NewEngine(copied.FS()))
 		isNamed := err == nil && slices.ContainsFunc(report.Findings, func(x node.Finding) bool { return x.File == f.Name })
-		isIntact := err == nil && len(report.Findings) == 0
-		// A start does without the saved indexes if they are corrupt, so that is no damage of the directory.
-		c.require(isNamed || (isIntact && f.Name == node.OpenSegmentsFile),
-			"verifying after a flip of bit %d of %s: %+v, %v", bit, f.Name, report, err)
+		c.require(isNamed, "verifying after a flip of bit %d of %s: %+v, %v", bit, f.Name, report, err)
 	}
 }

@@ -135,3 +135,13 @@ func (w *window) drop(n int) {
 }
 
 func entrySize(e *pb.Entry) int { return len(e.GetData()) + 64 }
+
+// entryHeapBytes is the heap that an entry takes beyond its entrySize: raft's struct with the fields that it points
+// to, and a slot in the window. For entries of a few dozen bytes, such as acks, that is a third of their memory.
+const entryHeapBytes = 64
+
+// appliedHeap estimates the heap that the entries up to the applied index take.
+func (w *window) appliedHeap(applied uint64) int {
+	count := int(applied + 1 - w.first)
+	return w.kept + count*entryHeapBytes
+}

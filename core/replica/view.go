@@ -81,7 +81,7 @@ func (r *Replica) Applied() uint64 { return r.applied }
 
 // KeptBytes is the memory taken by applied entries, which are kept for replicas
 // that are a little behind.
-func (r *Replica) KeptBytes() int { return r.log.kept }
+func (r *Replica) KeptBytes() int { return r.log.appliedHeap(r.applied) }
 
 // Forget drops applied entries up to and with the index from memory. A replica that
 // lacks one of them gets a snapshot.

@@ -38,7 +38,7 @@ outside_sample="^TestIntegration($(alternatives \
 	ShareWorkers ShareKeysWhileANodeStops \
 	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
 	ReplayApplicationBugs ReplayBroker ReplayKafkaClients ReplayKafkaServiceBugs ExampleModule FiveNodes \
-	Progress PubsubHandlers PubsubUnreadMessages StoppingSubscribers \
+	EarlierReleases Progress PubsubHandlers PubsubUnreadMessages StoppingSubscribers \
 	Loss Outcomes CutLink ReadyMeansCaughtUp ManySubscriptionsScrape \
 	AgingByTenTimesTheChurn Chart Install MacOS Prometheus))\$|$(alternatives \
-	'^TestIntegrationRollingUpgrade$/^v1$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"
+	'^TestIntegrationRollingUpgrade$/^v[1-5]$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

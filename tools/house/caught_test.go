@@ -223,12 +223,32 @@ func TestDeadLinksAreCaught(t *testing.T) {
 		"```\nmake(map[string](docs))\n```":                       "",
 		"see [a](docs/b.md)":                                      "links to docs/b.md",
 	} {
-		tree := fstest.MapFS{"README.md": {Data: []byte(text)}, "docs/a.md": {Data: []byte("[up](../README.md)")}}
+		tree := fstest.MapFS{"README.md": {Data: []byte(text)}, "docs/a.md": {Data: []byte("# B\n[up](../README.md)")}}
 		got, err := Links(tree)
 		if err != nil {
 			t.Fatal(err)
 		}
 		wantBreach(t, got, want)
+	}
+}
+
+func TestDeadAnchorsAreCaught(t *testing.T) {
+	const page = "# Kafka's `max_bytes`, 2.0\n## Limits\n## Limits\n```sh\n# comment\n```\n"
+	for _, c := range []struct{ text, want string }{
+		{"[a](docs/a.md#kafkas-max_bytes-20)", ""},
+		{"[a](docs/a.md#limits), [b](docs/a.md#limits-1)", ""},
+		{"# Top\n[a](#top), [b](a.go#L1)", ""},
+		{"[a](docs/a.md#limit)", "docs/a.md#limit,"},
+		{"[a](docs/a.md#limits-2)", "docs/a.md#limits-2,"},
+		{"[a](docs/a.md#comment)", "docs/a.md#comment,"},
+		{"[a](#limits)", "links to #limits,"},
+	} {
+		tree := fstest.MapFS{"README.md": {Data: []byte(c.text)}, "docs/a.md": {Data: []byte(page)}, "a.go": {}}
+		got, err := Links(tree)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantBreach(t, got, c.want)
 	}
 }
 

@@ -129,7 +129,7 @@ TapedeckConnectionsRefused:
   - ['tapedeck_connections_refused_total', 5+0x200, 5+1x200]
 TapedeckCertificateExpiring:
   - ['tapedeck_tls_certificate_expiry_timestamp_seconds', 9000000+0x200, 900000+0x200]
-TapedeckExpiringSoon/until the token is replaced:
+TapedeckExpiringSoon/until the token is revoked:
   - ['tapedeck_expires_in_seconds{kind="token",name="shop"}', 1814400-60x60 stale, 1814400-60x200]
 TapedeckExpiringSoon:
   - ['tapedeck_expires_in_seconds{kind="subscription",name="t/s"}', 3600-60x59 stale, 36000-60x200]

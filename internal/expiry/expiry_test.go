@@ -25,30 +25,29 @@ func token(principal string, age, lifetime time.Duration) auth.Token {
 }
 
 func TestTokenStates(t *testing.T) {
-	old := token("a", 80*day, 90*day)
 	for name, c := range map[string]struct {
-		token  auth.Token
-		others []auth.Token
-		want   TokenState
+		token auth.Token
+		want  TokenState
 	}{
-		"day 68":                     {token("a", 68*day, 90*day), nil, Valid},
-		"day 69":                     {token("a", 69*day, 90*day), nil, Expiring},
-		"day 90":                     {token("a", 90*day, 90*day), nil, Expired},
-		"no expiry":                  {token("a", 900*day, 0), nil, Valid},
-		"a CI job's last minute":     {token("a", 59*time.Minute, time.Hour), nil, Valid},
-		"two thirds of a month":      {token("a", 20*day, 30*day), nil, Valid},
-		"the last week of a month":   {token("a", 23*day, 30*day), nil, Expiring},
-		"a newer token":              {old, []auth.Token{token("a", day, 90*day)}, Replaced},
-		"a newer one without expiry": {old, []auth.Token{token("a", day, 0)}, Replaced},
-		"another principal's":        {old, []auth.Token{token("b", day, 90*day)}, Expiring},
-		"an older one that lasts":    {old, []auth.Token{token("a", 100*day, 0)}, Expiring},
-		"a newer short-lived one":    {old, []auth.Token{token("a", time.Minute, time.Hour)}, Expiring},
-		"a newer one that expires":   {old, []auth.Token{token("a", 79*day, 90*day)}, Expiring},
-		"a newer expired one":        {old, []auth.Token{token("a", 40*day, 30*day)}, Expiring},
+		"day 68":                   {token("a", 68*day, 90*day), Valid},
+		"day 69":                   {token("a", 69*day, 90*day), Expiring},
+		"day 90":                   {token("a", 90*day, 90*day), Expired},
+		"no expiry":                {token("a", 900*day, 0), Valid},
+		"a CI job's last minute":   {token("a", 59*time.Minute, time.Hour), Valid},
+		"two thirds of a month":    {token("a", 20*day, 30*day), Valid},
+		"the last week of a month": {token("a", 23*day, 30*day), Expiring},
 	} {
-		if got := TokenStates(append([]auth.Token{c.token}, c.others...), now)[0]; got != c.want {
+		if got := StateOf(c.token, now); got != c.want {
 			t.Errorf("%s: state %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// A monthly job and a web service can share a principal, each with its own token.
+func TestANewerTokenDoesNotHideAnExpiringOne(t *testing.T) {
+	tokens := []auth.Token{token("shop", 80*day, 90*day), token("shop", day, 90*day), token("old", 91*day, 90*day)}
+	if got, want := Tokens(tokens, now), (Notices{{"shop", 10 * day}}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -14,29 +14,30 @@ type TokenState int
 const (
 	Valid    TokenState = iota
 	Expiring            // in its notice period
-	Replaced            // in its notice period, but its principal has a newer token that is Valid and not short-lived
 	Expired
 )
 
-// TokenStates returns the state of each token. The list must have all tokens of its principals.
-func TokenStates(tokens []auth.Token, now model.Wall) []TokenState {
-	states := make([]TokenState, len(tokens))
-	renewed := map[string]model.Wall{} // by principal, the creation of its newest lasting token
-	for i, t := range tokens {
-		lifetime := time.Duration(t.Expires - t.Created)
-		switch {
-		case t.Expires != 0 && t.Expires <= now:
-			states[i] = Expired
-		case t.Expires != 0 && IsNear(lifetime, time.Duration(t.Expires-now)):
-			states[i] = Expiring
-		case t.Expires == 0 || Period(lifetime) > 0:
-			renewed[t.Principal] = max(renewed[t.Principal], t.Created)
+// StateOf returns the state of a token. A newer token of the same principal makes no difference, because another client
+// can still depend on this one.
+func StateOf(t auth.Token, now model.Wall) TokenState {
+	lifetime := time.Duration(t.Expires - t.Created)
+	switch {
+	case t.Expires == 0:
+		return Valid
+	case t.Expires <= now:
+		return Expired
+	case IsNear(lifetime, time.Duration(t.Expires-now)):
+		return Expiring
+	}
+	return Valid
+}
+
+// Tokens lists the principals that have a token in its notice period.
+func Tokens(tokens []auth.Token, now model.Wall) (notices Notices) {
+	for _, t := range tokens {
+		if StateOf(t, now) == Expiring {
+			notices.Add(t.Principal, time.Duration(t.Expires-now))
 		}
 	}
-	for i, t := range tokens {
-		if states[i] == Expiring && renewed[t.Principal] > t.Created {
-			states[i] = Replaced
-		}
-	}
-	return states
+	return notices
 }

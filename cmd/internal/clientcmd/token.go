@@ -68,20 +68,17 @@ func expiryOf(t *tapedeckv1.Token) string { return cmp.Or(moment(t.GetExpireTime
 
 // markedExpiries returns the EXPIRES column, which marks the tokens that expire soon.
 func markedExpiries(tokens []*tapedeckv1.Token, now time.Time) []string {
-	stored := make([]auth.Token, len(tokens))
-	for i, t := range tokens {
-		stored[i] = auth.Token{Principal: t.GetPrincipal(), Created: model.Wall(t.GetCreateTime().AsTime().UnixNano()),
-			Expires: model.Wall(t.GetExpireTime().AsTime().UnixNano())} // an absent time is 0
-	}
 	column := make([]string, len(tokens))
-	for i, state := range expiry.TokenStates(stored, model.Wall(now.UnixNano())) {
-		column[i] = expiryOf(tokens[i])
-		switch state {
+	for i, t := range tokens {
+		stored := auth.Token{
+			Created: model.Wall(t.GetCreateTime().AsTime().UnixNano()),
+			Expires: model.Wall(t.GetExpireTime().AsTime().UnixNano()), // an absent time is 0
+		}
+		column[i] = expiryOf(t)
+		switch expiry.StateOf(stored, model.Wall(now.UnixNano())) {
 		case expiry.Valid:
 		case expiry.Expiring:
 			column[i] += " (soon)"
-		case expiry.Replaced:
-			column[i] += " (soon, replaced)"
 		case expiry.Expired:
 			column[i] = "expired"
 		}

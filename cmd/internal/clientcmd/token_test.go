@@ -20,7 +20,7 @@ func TestTokenListMarksExpiringTokens(t *testing.T) {
 	tokens := []*tapedeckv1.Token{token("a", 80), token("b", 80), token("b", 1), token("c", 91), token("d", 500)}
 	tokens[4].ExpireTime = nil
 	at := func(i int) string { return moment(tokens[i].GetExpireTime()) }
-	want := []string{at(0) + " (soon)", at(1) + " (soon, replaced)", at(2), "expired", "never"}
+	want := []string{at(0) + " (soon)", at(1) + " (soon)", at(2), "expired", "never"}
 	if got := markedExpiries(tokens, now); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

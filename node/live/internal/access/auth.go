@@ -56,8 +56,6 @@ type authenticator struct {
 	synced  atomic.Pointer[time.Time] // when the last successful sync started
 	watched sync.Map                  // from *session to the function that closes its connection
 
-	tokenUse tokenUse
-
 	refusals   *prometheus.CounterVec
 	suppressed prometheus.Counter
 }
@@ -76,8 +74,6 @@ type session struct {
 	TokenID string         // also of a revoked token; empty for other secrets, which a hash could help to guess
 	hash    auth.Hash      // of the bearer token, if any
 	file    *builtinTokens // that holds the token, if any
-
-	lifetime time.Duration // of a token of the policy that expires
 }
 
 type sessionKey struct{}
@@ -255,7 +251,6 @@ func (a *authenticator) resolveToken(ctx context.Context, s *session, token stri
 	if !known {
 		return auth.InvalidToken()
 	}
-	s.lifetime = lifetimeOf(a.policy.Load(), s.hash)
 	return nil
 }
 

@@ -89,7 +89,6 @@ func (g *Guard) Ask(ctx context.Context, c call.Client, wait time.Duration) (cal
 		return nil, g.Refuse(ctx, c, auth.InvalidToken())
 	}
 	guarded := &call.Authenticated{Caller: s.Caller, Call: c, Now: WallNow(), MaxLag: g.auth.maxLag}
-	g.auth.tokenUse.note(s, guarded.Now)
 	result, err := g.engine.Submit(ctx, guarded, wait)
 	if wait > 0 && s.withdrawn() {
 		result, err = nil, auth.InvalidToken()

@@ -65,7 +65,7 @@ func (h *Host) verifyOpenSegments(r *Report) error {
 	if !errors.As(err, &refused) {
 		return err
 	}
-	r.say(refused.File, refused.Position, "%s; delete this file, which only makes a start faster", refused.Cause)
+	r.say(refused.File, refused.Position, "%s", refused.Cause)
 	return nil
 }
 

@@ -138,6 +138,17 @@ func TestADamagedFolderExplainsItselfAndIsRebuilt(t *testing.T) {
 		!strings.Contains(said, "Nothing is wrong") {
 		t.Fatalf("%d %s", code, said)
 	}
+	indexes := filepath.Join(n3.dir, "OPEN_SEGMENTS")
+	if err := os.WriteFile(indexes, []byte("corrupt"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, said := tapedeck(t, "", "verify", "--data", n3.dir); code != 1 ||
+		!strings.Contains(said, "delete "+indexes) || strings.Contains(said, "rebuild") {
+		t.Fatalf("%d %s", code, said)
+	}
+	if err := os.Remove(indexes); err != nil {
+		t.Fatal(err)
+	}
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

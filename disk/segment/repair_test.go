@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -215,6 +216,20 @@ func TestVerifyGoesOnBehindDamage(t *testing.T) {
 	}
 	if _, found, err := Verify(simdisk.New().FS(), dir, 0, 5); len(found) != 1 || err != nil {
 		t.Fatal(found, err)
+	}
+}
+
+func TestVerifyTellsAMissingFileFromADamagedOne(t *testing.T) {
+	for missing, want := range map[string]string{
+		"00000000000000000010.segment": "offsets 10 to 19, is missing",
+		"00000000000000000030.active":  "offsets 30 to 34, is missing",
+	} {
+		d, _ := filled(t)
+		must(t, d.FS().Remove(dir+"/"+missing))
+		_, found, err := Verify(d.FS(), dir, 0, 35)
+		if err != nil || len(found) != 1 || !strings.Contains(found[0].Cause, want) {
+			t.Errorf("without %s: %v, %v", missing, found, err)
+		}
 	}
 }
 

@@ -89,6 +89,12 @@ func (w *verifier) file(fsys disk.FS, f *found, name string, stop model.Offset) 
 	}
 	r := &reader{file: file, name: name, limit: limit, ahead: scanAhead}
 	for at, position := f.base, int64(0); at < stop; {
+		if hasEnded := f.rolled && position == limit && limit < size; hasEnded {
+			// The footer is intact and follows the last batch, so this file is not the one to replace.
+			cause := fmt.Sprintf("this file is complete, but the next one, with offsets %d to %d, is missing", at, stop-1)
+			w.found = append(w.found, &Damaged{File: name, Position: position, Cause: cause, Offset: at})
+			break
+		}
 		v, err := r.next(position, at)
 		var d *Damaged
 		switch {

@@ -243,6 +243,10 @@ func (c *VerifyCmd) Run(_ context.Context, std *cli.Stdio) error {
 	for _, f := range r.Findings {
 		fmt.Fprintf(std.Out, "DAMAGED %s at byte %d: %s\n", f.File, f.Position, f.Cause)
 	}
+	if len(r.Findings) == 1 && r.Findings[0].File == node.OpenSegmentsFile {
+		return fmt.Errorf("1 problem found; no message is affected; delete %s, which only makes a start faster",
+			filepath.Join(c.Data, node.OpenSegmentsFile))
+	}
 	if n := len(r.Findings); n > 0 {
 		if !r.Readable {
 			fmt.Fprintln(std.Out, "The segments were not checked because the files that describe them are damaged.")

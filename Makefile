@@ -135,12 +135,12 @@ compat-names: ## check the released flags, routes, metrics and scenario commands
 test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
-test-chart: build build-v6 ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; ten minutes); RUN=Shrink limits it; CHART=DIR tests another chart
+test-chart: build build-v6 ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; five minutes); RUN=Shrink limits it; CHART=DIR tests another chart
 	sh deploy/testdata/setup-kubernetes.sh
 	$(GO) test -tags integration -count 1 -timeout 30m -v -run '^TestIntegrationChart$$/($(RUN))' ./deploy \
 		-args -chart '$(abspath $(or $(CHART),deploy/chart))'
 
-test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; 30 to 60 minutes)
+test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; over an hour on two idle cores)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
 
 test-arm64: ## run the demo, the storage tests, a data directory from amd64 and ARM64_SEEDS under qemu-user, which it installs (Debian, as root)

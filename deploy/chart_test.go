@@ -81,7 +81,8 @@ func testPodDown(r *installation) {
 	// Uninstalling needs no quorum, and keeps the data.
 	r.stopPod(0)
 	r.stopPod(1)
-	r.run(`helm uninstall tapedeck --cascade foreground --wait --timeout 50s; test -z "$(` + images + `)"`)
+	r.run("helm uninstall tapedeck --cascade foreground --wait --timeout 50s")
+	r.await(`test -z "$(` + images + `)"`) // Helm can return while the last pod is stopping
 	r.allowPod(0)
 	r.allowPod(1)
 	r.run("helm install tapedeck ./chart")

@@ -247,7 +247,7 @@ kubernetes_recover() {
 kubernetes_uninstall() {
 	step "uninstall"
 	helm uninstall tapedeck --cascade foreground --wait --timeout 3m
-	[ -z "$(restart_counts)" ] || fail "pods remain"
+	await has_restart_counts '' # Helm can return while the last pod is stopping
 }
 
 kubernetes_forward() {

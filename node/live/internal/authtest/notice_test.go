@@ -50,11 +50,11 @@ func TestMetricsGiveNotice(t *testing.T) {
 	}
 	const notice = `tapedeck_expires_in_seconds{kind="token",name="shop",node="n1"} 86\d{4}`
 	expect(notice, true)
+	// Another client of the principal may still have the old token, so a new one does not end the notice.
 	c.token("shop")
-	expect(notice, false)
+	expect(notice, true)
 	shop := c.client(client.Config{Token: secret})
 	must(shop.WhoAmI(t.Context()))
-	expect(notice, true)
 
 	check(t, c.admin.SetQuota(t.Context(), &tapedeckv1.Quota{Principal: "shop", Connections: 1}), success)
 	expect(`limit="connection_quota",node="n1",resource="shop"} [1-9]`, true)

@@ -59,7 +59,7 @@ func serveKafka(jars string, warmup time.Duration, dir string, tls bool) error {
 	r := &workload.Runner{Broker: k}
 	var note string
 	if tls {
-		k.warmUpBulk(r, warmup/3)
+		note = warmUpTLS(r, warmup)
 	} else {
 		note = k.warmUp(r, warmup)
 	}
@@ -149,71 +149,4 @@ func (k *kafka) format(node int, controllers []string) error {
 		return fmt.Errorf("format the storage: %w\n%s", err, out)
 	}
 	return nil
-}
-
-// warmUpRunner returns a function that runs a workload for a time, and logs and returns its rate.
-func warmUpRunner(r *workload.Runner) func(system string, s workload.Spec, d time.Duration) float64 {
-	ctx, start := context.Background(), time.Now()
-	return func(system string, s workload.Spec, d time.Duration) float64 {
-		result, err := r.Run(ctx, &workload.Request{System: system, Spec: &s, Duration: d})
-		if err := errors.Join(err, r.DeleteBacklogs(ctx)); err != nil {
-			fmt.Fprintf(os.Stderr, "      Kafka warm-up: %s: %v\n", s.Name, err)
-			return 0
-		}
-		fmt.Fprintf(os.Stderr, "      Kafka warm-up, %3.0fs: %s %.0f/s\n",
-			time.Since(start).Seconds(), s.Name, result.Median.PerSecond)
-		return result.Median.PerSecond
-	}
-}
-
-// warmUpBulk exercises the code paths of the bulk workloads.
-func (k *kafka) warmUpBulk(r *workload.Runner, limit time.Duration) {
-	run, names := warmUpRunner(r), []string{"publish-lz4", "publish-zstd", "eight-partitions", "consume-segments"}
-	for _, name := range names {
-		run(workload.KafkaDefault, workload.Find(name), limit/time.Duration(len(names)))
-	}
-}
-
-// warmUp exercises each code path, then repeats the workload that warms up most slowly until
-// its rate stops rising or the time is up. It then selects the linger for a small window,
-// and returns a description for the report.
-func (k *kafka) warmUp(r *workload.Runner, limit time.Duration) string {
-	start, run := time.Now(), warmUpRunner(r)
-	// The JIT compiler counts calls, so small messages and requests warm it fastest.
-	shared, single := workload.Find("shared-50"), workload.Find("end-to-end-1000")
-	shared.Workers, shared.MessageBytes, shared.Window = 8, 100, 2000
-	single.Name, single.Rate, single.Window = "single messages", 0, 1
-	single.Partitions = workload.Replicas // every node leads one
-	run(workload.KafkaFsync, workload.Find("100-bytes"), limit/40)
-	pipelined := single
-	pipelined.Name, pipelined.Window = "small requests", 15
-	run(workload.KafkaFsync, pipelined, limit/10)
-	run(workload.KafkaDefault, pipelined, limit/3)
-	run(workload.KafkaDefault, shared, limit/8)
-	k.warmUpBulk(r, limit/8)
-	var rates []float64
-	for time.Since(start) < limit && !stable(rates) {
-		rates = append(rates, run(workload.KafkaDefault, single, 5*time.Second))
-	}
-	for _, system := range []string{workload.KafkaFsync, workload.KafkaDefault} {
-		with := run(system, workload.Find("256-in-flight"), time.Second)
-		k.noLinger[system] = true
-		k.noLinger[system] = run(system, workload.Find("256-in-flight"), time.Second) > with
-	}
-	state := "stable within 5%"
-	if !stable(rates) {
-		state = "not yet stable"
-	}
-	return fmt.Sprintf("After a warm-up of %.0f s, the single-message rate was %s", time.Since(start).Seconds(), state)
-}
-
-// stable reports whether the median of the last three rates is within 5% of that of the three before.
-// Rates that vary widely could agree by chance, so they are not stable.
-func stable(rates []float64) bool {
-	n := len(rates)
-	if n < 6 {
-		return false
-	}
-	before, after := bench.Median(rates[n-6:n-3]), bench.Median(rates[n-3:])
-	return after > 0.95*before && after < 1.05*before && slices.Max(rates[n-6:]) < 1.25*slices.Min(rates[n-6:])
 }

@@ -186,18 +186,33 @@ func (o *outcome) everydayTargets() table {
 	return t
 }
 
+// tails lists the latencies of the fleet whose p99 is compared with the median of the same round.
+var tails = []struct {
+	name     string
+	p99, p50 metric
+}{{"publish", ackP99, ackP50}, {"end-to-end", endToEndP99, endToEndP50}}
+
+// tailTable has the fleet's latencies with each client.
+func (o *outcome) tailTable() table {
+	t := table{{"latency in the fleet", "client", "median ms", "p99 ms", "p99 / median"}}
+	for _, tail := range tails {
+		for _, c := range clients {
+			medians := o.values("fleet", c.system, tail.p50)
+			p99s := o.values("fleet", c.system, tail.p99)
+			t.add(tail.name, c.name, spread(medians, 1), spread(p99s, 1), spread(divide(p99s, medians), 2))
+		}
+	}
+	return t
+}
+
 // addTailTargets compares the fleet's p99 latencies with the medians of the same round.
 func (o *outcome) addTailTargets(t *table) {
 	const name, factor = "fleet", 3
-	tails := []struct {
-		name     string
-		p99, p50 metric
-	}{{"publish p99", ackP99, ackP50}, {"end-to-end p99", endToEndP99, endToEndP50}}
 	for _, c := range clients {
 		for _, tail := range tails {
 			ratios := divide(o.values(name, c.system, tail.p99), o.values(name, c.system, tail.p50))
 			if len(ratios) > 0 {
-				t.add(name, label(c.system), tail.name, fmt.Sprintf("at most %d × the median in every round", factor),
+				t.add(name, label(c.system), tail.name+" p99", fmt.Sprintf("at most %d × the median in every round", factor),
 					spread(ratios, 2), verdict(true, slices.Max(ratios) <= factor))
 			}
 		}

@@ -33,6 +33,7 @@ type outcome struct {
 	BaselineBinary string                `json:"baseline_binary"`
 	BaselineClient bool                  `json:"baseline_has_own_client"`
 	KafkaNote      string                `json:"kafka_note,omitempty"`
+	KafkaTLSNote   string                `json:"kafka_tls_note,omitempty"`
 	Shard          map[string][]shardCPU `json:"shard,omitempty"`   // by "workload/system"
 	IdleCPU        float64               `json:"idle_core_seconds"` // used by systems that were not being measured
 	IdleSeconds    float64               `json:"idle_seconds"`

@@ -58,7 +58,7 @@ func (o *outcome) writeManualPage(file string) error {
 	err := render(file, pageTemplate+"\n"+notes, map[string]any{
 		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"), "Peers": o.peersTable(), "Idle": idle,
-		"Everyday": o.everydayTable(), "EventLoop": o.fleetEventLoop(),
+		"Everyday": o.everydayTable(), "Tails": o.tailTable(), "EventLoop": o.fleetEventLoop(),
 		"FleetSeconds": o.median("fleet", workload.Tapedeck, func(f *bench.Figures) float64 { return f.Seconds }, 0),
 	})
 	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))

@@ -43,7 +43,7 @@ func sampleOutcome() *outcome {
 		workload.KafkaAPI: 1, workload.BaselineKafkaAPI: 4, workload.KafkaDefault: 2,
 	} {
 		result := &bench.Result{Name: "fleet", Rounds: []bench.Figures{
-			{Seconds: 2, Messages: 1000, NodesCPU: nodesCPU, NodeAllocations: 300},
+			{Seconds: 2, Messages: 1000, NodesCPU: nodesCPU, NodeAllocations: 300, Ack: &bench.Latency{P50: 4, P99: 10}},
 		}}
 		o.add(system, result)
 	}
@@ -71,6 +71,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"takes 40% of the nodes' CPU time.",
 		"take 500 µs per message.",
 		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
+		"| publish | franz-go | 4.0 | 10.0 | 2.50 |",
 		"| one-partition | 100 (90–110) |  | 0.00 + 0.00 | 0.50 (0.45–0.55) | 2.00 (1.10–3.00) | - | 1.00 (0.90–1.10) |",
 	)
 	wantText(t, filepath.Join(dir, "full.md"),

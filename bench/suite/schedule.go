@@ -107,6 +107,7 @@ func (s *scheduler) startDrivers(ctx context.Context, w *workload.Spec) {
 		}
 	}
 	s.run.KafkaNote = s.drivers[cluster{system: workload.KafkaDefault}].note
+	s.run.KafkaTLSNote = s.drivers[cluster{system: workload.KafkaDefault, tls: true}].note
 }
 
 // stopUnused stops the drivers that the remaining workloads do not need.

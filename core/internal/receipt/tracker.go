@@ -59,6 +59,8 @@ type delivery struct {
 	sentAt    model.Mono
 	sentBytes uint64 // of the Tracker, with this delivery
 	readBytes uint64 // of the Tracker, when this one was sent
+	// firstUnreadAt is when the first byte after readBytes was sent.
+	firstUnreadAt model.Mono
 }
 
 // Resume returns a new leader's Tracker of a client. A client that is stopping or full would not show again that it
@@ -118,7 +120,11 @@ func (t *Tracker) Sent(now model.Mono, number, bytes uint64, lease time.Duration
 		t.unread = t.unread[1:]
 	}
 	t.sentBytes += bytes
-	t.unread = append(t.unread, delivery{number: number, sentAt: now, sentBytes: t.sentBytes, readBytes: t.readBytes})
+	sent := delivery{number: number, sentAt: now, sentBytes: t.sentBytes, readBytes: t.readBytes, firstUnreadAt: now}
+	if len(t.unread) > 0 {
+		sent.firstUnreadAt = t.unread[0].sentAt
+	}
+	t.unread = append(t.unread, sent)
 }
 
 // Settled takes an ack or a nack of one of the client's deliveries.
@@ -135,9 +141,11 @@ func (t *Tracker) Settled(now model.Mono, number uint64) {
 	t.unread = t.unread[i+1:]
 	t.readBytes = t.lastRead.sentBytes
 
-	took := max(now.Sub(t.lastRead.sentAt), time.Millisecond)
+	// The sample includes the deliveries that were ahead of this one, so it starts with the first of them. A client that
+	// answers several at once would otherwise seem faster than its link.
+	took := max(now.Sub(t.lastRead.firstUnreadAt), time.Millisecond)
 	rate := float64(t.readBytes-t.lastRead.readBytes) / took.Seconds()
-	if took < promptAnswer {
+	if isPrompt := now.Sub(t.lastRead.sentAt) < promptAnswer; isPrompt {
 		rate *= promptGain
 	}
 	if rate >= t.bytesPerSecond || now.Sub(t.measuredAt) >= windowTime {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -127,4 +129,42 @@ func TestTheWindowFitsTheLink(t *testing.T) {
 			t.Errorf("at %v bytes a second, the queue is %v", bytesPerSecond, queue)
 		}
 	}
+}
+
+// Python's library waits for the response to each extension, and then answers all that has arrived meanwhile at once.
+func TestAnswersInBurstsDoNotWidenTheWindow(t *testing.T) {
+	const (
+		bytesPerSecond = 125_000
+		maxWindow      = minWindowBytes + promptGain*bytesPerSecond*uint64(windowTime/time.Second)
+	)
+	rapid.Check(t, func(t *rapid.T) {
+		var r Tracker
+		var arrivals []model.Mono
+		now := start
+		linkFreeAt := start
+		send := func(bytes uint64) {
+			linkFreeAt = max(linkFreeAt, now).Add(time.Duration(bytes) * time.Second / bytesPerSecond)
+			arrivals = append(arrivals, linkFreeAt)
+			r.Sent(now, uint64(len(arrivals)), bytes, time.Minute)
+		}
+		send(8000)
+		now = linkFreeAt
+		r.Extended(now, 1)
+		t.Repeat(map[string]func(*rapid.T){
+			"send": func(t *rapid.T) { send(min(r.Room(now), rapid.Uint64Range(1, maxWindow).Draw(t, "bytes"))) },
+			"wait": func(t *rapid.T) {
+				now = now.Add(time.Duration(rapid.Int64Range(0, 2000).Draw(t, "ms")) * time.Millisecond)
+			},
+			"answer": func(t *rapid.T) {
+				delivery := rapid.IntRange(1, len(arrivals)).Draw(t, "delivery")
+				now = max(now, arrivals[delivery-1])
+				r.Extended(now, uint64(delivery))
+			},
+			"": func(t *rapid.T) {
+				if room := r.Room(now); room > maxWindow {
+					t.Fatalf("the window has room for %d bytes at 1 Mbit/s", room)
+				}
+			},
+		})
+	})
 }

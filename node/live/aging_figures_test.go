@@ -26,6 +26,8 @@ type figure struct {
 	value float64
 	// isTime marks a CPU time. It depends on the machine's load, so it is printed and not checked.
 	isTime bool
+	// isMaximum marks the largest of several costs. One that grows with the churn can be hidden by a fixed one.
+	isMaximum bool
 }
 
 // stepMeter finds the largest step of any node's event loop in each period.
@@ -136,7 +138,7 @@ func (c *agingCluster) measure(label string) []figure {
 		{name: "/metrics, KiB", value: float64(metricsBytes) / kib},
 		{name: "restart, KiB allocated", value: restartBytes / kib},
 		{name: "restart, ms of CPU", value: restartCPU * 1000, isTime: true},
-		{name: "largest step, KiB allocated", value: stepBytes / kib},
+		{name: "largest step, KiB allocated", value: stepBytes / kib, isMaximum: true},
 		{name: "longest step, ms of CPU", value: stepCPU * 1000, isTime: true},
 	}
 }

@@ -166,7 +166,11 @@ func TestIntegrationAgingByTenTimesTheChurn(t *testing.T) {
 	}
 	printFigures(t, []string{"new", "a week", "ten times the churn"}, fresh, usual, busy)
 	for i, f := range fresh {
-		linear := f.value + factor*max(0, usual[i].value-f.value)
+		fixed := f.value
+		if f.isMaximum {
+			fixed = 0 // a maximum is no sum of a fixed and a growing part
+		}
+		linear := fixed + factor*max(0, usual[i].value-fixed)
 		if !f.isTime && busy[i].value > linear*(1+allowedGrowth) {
 			t.Errorf("%s: %.1f at ten times the churn, but linear growth gives %.1f", f.name, busy[i].value, linear)
 		}

@@ -158,7 +158,9 @@ func TestIntegrationPrometheus(t *testing.T) {
 	}
 	// Other programs write to this disk, so its trend and its use are arbitrary.
 	const quiet = `absent(ALERTS{alertname!="TapedeckDiskFillingUp", limit!~"disk_.*"})`
+	admin.run("seq 10 | tapedeck pub orders --no-direct")
 	p.await(quiet, "tapedeck_subscription_retention_used_ratio > 0")
+	admin.run("tapedeck sub orders/mail") // a backlog without a consumer is an alarm after a minute
 
 	nodes[2].stop(syscall.SIGKILL)
 	p.await("sum(tapedeck_partitions_under_replicated) == 15", "sum(tapedeck_partitions_leaderless) == 1",

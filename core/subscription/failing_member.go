@@ -15,8 +15,9 @@ import (
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
-// until it has acked one that it got later. A share consumer that is stopping releases what its last poll returns.
-// None of this is replicated.
+// until it has acked one that it got later. Once several streams have done that, any stream with a running handler may
+// be next, so those leave retries to a member that holds nothing. A share consumer that is stopping releases what its
+// last poll returns. None of this is replicated.
 
 const (
 	// failingAfter is the number of nacked messages without an ack from which a member is failing.
@@ -98,11 +99,41 @@ func (d *sharedDelivery) countStopping(now model.Mono) (stopping, others int) {
 	for _, c := range d.workers { // order: it only counts
 		if c.outcomes.mayBeStopping() {
 			stopping++
-		} else if !c.outcomes.isFailing() && isWithin(c.pulls.askedAt, now, waitMemory) {
+		} else if c.canTakeRetry(now) {
 			others++
 		}
 	}
 	return stopping, others
+}
+
+// canTakeRetry reports whether a member waits for messages, and is neither failing nor known to be stopping.
+func (c *competing) canTakeRetry(now model.Mono) bool {
+	return !c.outcomes.mayBeStopping() && !c.outcomes.isFailing() && isWithin(c.pulls.askedAt, now, waitMemory)
+}
+
+// prefersIdleMember reports whether several members may be stopping, while another waits for a retry and holds nothing.
+func (d *sharedDelivery) prefersIdleMember(now model.Mono, b *backlog) bool {
+	if !d.st.hasFailures() {
+		return false // the common case visits no member
+	}
+	if stopping, _ := d.countStopping(now); stopping < minStopping {
+		return false
+	}
+	for session, c := range d.workers { // order: any one decides
+		if c.canTakeRetry(now) && b.member(session).leased == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *subscription) hasFailures() bool {
+	for i := range s.partitions {
+		if len(s.partitions[i].failed) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // minDelay implements delivery.
@@ -146,6 +177,10 @@ func (d *sharedDelivery) yieldsRetries(h host.Group, session uint64, t *terms) b
 		if _, others := d.countStopping(h.Now()); others > 0 {
 			return true
 		}
+	}
+	b := d.backlog(h, t)
+	if isBusyStream := c.client != nil && b.member(session).leased > 0; isBusyStream && d.prefersIdleMember(h.Now(), b) {
+		return true
 	}
 	return c.outcomes.isFailing() && d.hasHealthyMember(h, t)
 }

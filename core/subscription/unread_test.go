@@ -249,6 +249,26 @@ func TestALastAttemptWaitsWhileStreamsMayBeStopping(t *testing.T) {
 	b.wantGave(streams[minStopping].take(1), got{0, minStopping + 1})
 }
 
+func TestARetryGoesToAnIdleMemberWhileStreamsMayBeStopping(t *testing.T) {
+	b := newStream(t, model.SubscriptionSettings{}).bench
+	var busy []*testStream
+	for _, name := range []model.MemberID{"a", "b", "c", "d"} {
+		s := &testStream{bench: b, member: name}
+		busy = append(busy, s)
+		s.take(model.Offset(len(busy)))
+	}
+	idle := &testStream{bench: b, member: "idle"}
+	const retry = minStopping + 1
+	idle.take(retry)
+	for _, s := range busy[:minStopping] {
+		b.giveBack("anyone", s.take(retry+1), 0, retry)
+	}
+	b.wantGave(busy[minStopping].take(retry + 1))
+
+	b.keepAlive(waitMemory) // the idle one no longer asks
+	b.wantGave(busy[minStopping].take(retry+1), got{retry, minStopping + 1})
+}
+
 func TestARetryThatExpiresReturnsAtAVaryingTime(t *testing.T) {
 	s := newStream(t, model.SubscriptionSettings{})
 	first := s.take(1)

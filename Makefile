@@ -160,7 +160,7 @@ $(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
 bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
-test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; QUICK=1 runs a sample of the long suites
+test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; SLICE=3 runs one slice of the long ones, and QUICK=1 that of this commit
 	@GO='$(GO)' sh tools/integration.sh
 
 handler-runs: build build-releases ## check what handlers see in our clients and Google's on real nodes: RUNS=200 SEED=1 RUN=Pubsub (test-integration runs one)

@@ -2,16 +2,20 @@
 # Runs the integration tests of every package that has some, in any module, and the tests in slow-tests.sh.
 # If a package has a script testdata/setup-integration.sh, it runs first, in the
 # package's directory, to install what the tests need. make lint vets these tests.
-# With QUICK=1, it runs only a sample of the long suites.
+# Of the long tests in slices.txt, SLICE=N runs only that slice, and QUICK=1 only the slice of this commit.
 set -eu
 cd "$(dirname "$0")/.."
 
 . tools/slow-tests.sh
 
+slice=${SLICE-}
+if [ -z "$slice" ] && [ "${QUICK-}" = 1 ]; then
+	slice=$(sh tools/slices.sh current)
+fi
 skipped='^$'
-if [ "${QUICK-}" = 1 ]; then
-	skipped=$outside_sample
-	echo "integration: QUICK=1 skips $skipped"
+if [ -n "$slice" ]; then
+	skipped=$(sh tools/slices.sh skipped "$slice")
+	echo "integration: SLICE=$slice skips the other slices of tools/slices.txt"
 fi
 
 # packages_with prints the directories of the test files that match a regular expression.

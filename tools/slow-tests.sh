@@ -28,17 +28,3 @@ slow_tests="$slow_computing|$slow_processes"
 integration_computing="TestIntegration($(alternatives \
 	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \
 	AgingByAYear AgingByTenTimesTheChurn TenIdleMinutes Wasm))"
-
-# make test-integration QUICK=1, which CI runs, skips these.
-outside_sample="^TestIntegration($(alternatives \
-	AddressChangesWithSecurity AFourthNodeEvensOutTheDisks Compacted Healing Replay Scheduled SlowLinks \
-	EcosystemSpring ExecExamples Memory StreamsRestoresFromCompactedChangelog WatermillSuite \
-	ACLsAsInKafka ConnectResumesAfterRestart FranzGoSuite MigrationFromKafka MigrationWithSecurity \
-	AJoinPausesNoOtherMember EcosystemSpringShareListener ShareGroupTools RefusedAndDeclaredShareGroup \
-	ShareWorkers ShareKeysWhileANodeStops \
-	GapOfRelease5 Recovery StreamsThroughARecovery RecoverTwoOfFive RecoverTwoOfThreeFromACurrentSurvivor \
-	ReplayApplicationBugs ReplayBroker ReplayKafkaClients ReplayKafkaServiceBugs ExampleModule FiveNodes \
-	EarlierReleases Progress PubsubHandlers PubsubUnreadMessages StoppingSubscribers \
-	Loss Outcomes CutLink ReadyMeansCaughtUp ManySubscriptionsScrape \
-	AgingByTenTimesTheChurn Chart Install MacOS Prometheus))\$|$(alternatives \
-	'^TestIntegrationRollingUpgrade$/^v[1-5]$' '^TestIntegration(Incidents|Outage)$/^(typescript|python)')"

@@ -28,9 +28,9 @@ web-current: $(WEB_MODULES) ## fail if make web would change a file
 web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
-web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes; QUICK=1 skips the slowest
+web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
 	sh web/testing/setup-integration.sh
-	cd web && npm test $(if $(filter 1,$(QUICK)),-- --grep-invert 'same trace hash')
+	cd web && npm test
 
 # The workers of tools/handlertest, which builds them itself.
 bin/handler-worker: $(WEB_MODULES)

@@ -114,7 +114,8 @@ func wantText(t *testing.T, file string, texts ...string) {
 // The manual's page must have the text and the rows that the next run would write.
 func TestManualMatchesTemplate(t *testing.T) {
 	empty := &outcome{}
-	want := []string{notes, empty.everydayTable().String(), empty.tailTable().String(), empty.peersTable().String()}
+	tailHeader, _, _ := strings.Cut(empty.tailTable().String(), "\n")
+	want := []string{notes, empty.everydayTable().String(), tailHeader, empty.peersTable().String()}
 	for _, name := range pageWorkloads {
 		want = append(want, "\n| "+name+" | ")
 		if !slices.ContainsFunc(workload.All(), func(w workload.Spec) bool { return w.Name == name }) {

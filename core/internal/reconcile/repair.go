@@ -185,10 +185,16 @@ func (p *plan) noTarget(g *group) delay {
 		}
 		reasons = append(reasons, "node "+string(n.ID)+" "+why)
 	}
-	if len(reasons) == 0 {
-		return blocked("every node already has a replica; add a node")
+	if len(reasons) > 0 {
+		return blocked("no node can take the replica: " + strings.Join(reasons, ", "))
 	}
-	return blocked("no node can take the replica: " + strings.Join(reasons, ", "))
+	for _, n := range g.members {
+		// A node that is only restarting needs no replacement.
+		if !n.up && !n.Draining && !n.Leaving {
+			return blocked(fmt.Sprintf("every node already has a replica; bring node %s back, or add a node", n.ID))
+		}
+	}
+	return blocked("every node already has a replica; add a node")
 }
 
 // noQuorum says why a group cannot change its members, or returns "".

@@ -1,7 +1,3 @@
-// Package life judges the table of ordinary life, which package handlertest measures.
-//
-// Judge turns the history of one cell into its figures, and Compare holds a table against those of other systems.
-// Neither knows which client or broker has run. All times of a history are on one clock.
 package life
 
 import (

@@ -148,11 +148,8 @@ func TestIntegrationReplayBroker(t *testing.T) {
 }
 
 func TestIntegrationReplayGoogleClient(t *testing.T) {
-	if !*full {
-		t.Skip("its dependencies add half to the build: run make replay")
-	}
 	t.Chdir("../../tools/pubsubtest")
-	t.Log(expectTest(t, []string{"./replay", "--tags=integration", "--seeds=1..25", "--repeat=2"},
+	t.Log(expectTest(t, []string{"./replay", "--tags=integration", size("--seeds=1..2", "--seeds=1..25"), "--repeat=2"},
 		sim.Passed, " 0 skipped"))
 }
 
@@ -181,15 +178,16 @@ func TestIntegrationReplayKafkaServiceBugs(t *testing.T) {
 	}
 }
 
-// This is a measurement: it logs the bugs that the sweep misses, and fails only if it cannot run.
+// The sweep must catch the first bugs. For the others, the test only logs the result.
 func TestIntegrationReplayOuterBugs(t *testing.T) {
-	if !*full {
-		t.Skip("each bug needs a build of its own: run make replay")
-	}
-	for _, path := range outerBugs(t) {
+	const caught = 3
+	bugs := outerBugs(t)
+	// Each bug needs a build of its own, so the reduced run has only one.
+	for i, path := range size(bugs[:1], bugs) {
 		printed, exit := runTest(append(brokerSweep, "--bug", path, "--seeds=1..20", "--first", "--tries=0",
 			"--out", t.TempDir())...)
-		if exit == usageExit || exit == sim.Undecided {
+		isMissed := i < caught && exit == sim.Passed
+		if isMissed || exit == usageExit || exit == sim.Undecided {
 			t.Error(printed)
 		}
 		t.Logf("%s\n%s", filepath.Base(path), linesOf(printed, "verdict|swept"))

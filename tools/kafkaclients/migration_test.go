@@ -198,9 +198,6 @@ func TestIntegrationMigrationFromKafka(t *testing.T) {
 }
 
 func TestIntegrationMigrationBetweenTapedecks(t *testing.T) {
-	if !*full {
-		t.Skip("make kafka-migration runs it")
-	}
 	c := start(t, false)
 	source := launch(t, false)
 	migrate(newSide(source, source.brokers...), newSide(c, c.brokers...), "")
@@ -208,9 +205,6 @@ func TestIntegrationMigrationBetweenTapedecks(t *testing.T) {
 
 // TestIntegrationMigrationWithDefaults changes only what a one-node Kafka needs, and turns the copying of groups on.
 func TestIntegrationMigrationWithDefaults(t *testing.T) {
-	if !*full {
-		t.Skip("make kafka-migration runs it")
-	}
 	c := start(t, false)
 	old, tapedeck := newSide(c, realkafka.Start(t)), newSide(c, c.brokers...)
 	tapedeck.prefix = "old."

@@ -66,6 +66,12 @@ func TestOneKeyDoesNotFillAMembersBuffer(t *testing.T) {
 	b.wantGave(b.pullFrom(log, "a", 100), got{3000, 1})
 }
 
+func TestFlowControlHasNoEffectWithoutKeyOrder(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	b.flow = call.FlowControl{Buffer: 4, Concurrency: 2}
+	b.wantGave(b.pullFrom(testLog{end: 3}, "a", 100), got{0, 1}, got{1, 1}, got{2, 1})
+}
+
 func TestSlowMemberGivesItsLastKeyToOneWithRoom(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true})
 	log := testLog{end: 1, key: func(o model.Offset) string { return fmt.Sprint(o / 10) }}

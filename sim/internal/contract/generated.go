@@ -53,6 +53,7 @@ func generatedUnderFaults(c *cluster) {
 			c.Versions.Requested, requests = true, append(requests, &call.UpgradeCluster{})
 		}
 		for _, q := range requests {
+			q = g.WithUnmodeled(q)
 			c.Call(n, "generated", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
 				if c.CheckError(q, err); err == nil {
 					g.Observe(q, result)

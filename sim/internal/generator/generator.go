@@ -5,8 +5,8 @@
 // combinations runs of their own. Names come from small sets, and positions mostly from earlier
 // responses, so that requests collide. Values are within their documented ranges.
 //
-// To cover a new field, draw it with option and specify it in package refmodel. A test fails for
-// a field that is never drawn. To list the pairs of fields that were never combined:
+// To cover a new field, draw it with option and specify it in package refmodel, or else draw it in WithUnmodeled.
+// A test fails for a field that is never drawn. To list the pairs of fields that were never combined:
 //
 //	go test ./sim/internal/contract -run EveryField -runs 500 -v
 package generator

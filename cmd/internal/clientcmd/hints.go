@@ -70,7 +70,8 @@ func hintFor(e *client.Error) string {
 		return "show its settings with: tapedeck topic get NAME; change it with: tapedeck topic update NAME"
 	case e.Code == connect.CodeAlreadyExists && strings.HasPrefix(e.Message, "subscription "):
 		return "show its settings with: tapedeck subscription get TOPIC/NAME; to change a setting that tapedeck " +
-			"subscription update does not offer, delete and recreate it"
+			"subscription update does not offer, delete and recreate it, which delivers finished messages again " +
+			"unless you pass --from"
 	case e.Code == connect.CodeNotFound:
 		return missingHint(e.Message)
 	case e.Code == connect.CodeDeadlineExceeded:

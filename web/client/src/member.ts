@@ -617,9 +617,12 @@ export class Member {
         reject,
         unstarted,
       };
+      // In shared mode, a lost nack would leave its messages waiting for their ack deadline, beside idle members.
+      const isOrdered = this.leases.ordering === "partition";
       try {
         await this.#connection.retry((call) => this.#connection.pubsubOnce.nack(request, call), {
           signal,
+          timeoutMs: isOrdered ? undefined : Infinity,
           outlastsLimits: true,
         });
       } catch (cause) {
@@ -630,8 +633,8 @@ export class Member {
           continue;
         }
         if (signal.aborted || (error.reason !== "FENCED" && !error.retryable)) throw error;
-        // The messages return when their leases expire, or in ordered mode with a pull from the cursors.
-        this.#pulls.restart ||= this.leases.ordering === "partition";
+        // In ordered mode, the messages return with a pull from the cursors.
+        this.#pulls.restart ||= isOrdered;
         this.#reportError(error);
       }
       this.leases.position(message.partition).nackSequence = request.nackSequence;

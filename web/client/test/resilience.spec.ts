@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Code, ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range, root } from "../../testing/cluster.js";
-import { Permission } from "../src/api.js";
+import { Mode, Permission } from "../src/api.js";
 import { Client, partitionFor, type ClientOptions } from "../src/index.js";
 
 const adminToken = "a".repeat(32);
@@ -148,4 +148,26 @@ test("with waitForReady, a producer starts after an outage that outlasts timeout
   isDown = false;
   expect(await (await opening).publish({})).toMatchObject({ offset: 0n });
   await expect(patient.producer("missing")).rejects.toMatchObject({ code: Code.NotFound });
+});
+
+test("in shared mode, a nack outlasts an outage", async () => {
+  const topic = await createTopic();
+  await client.admin.createSubscription({ topic, name: "s", mode: Mode.SHARED, ackDeadline: { seconds: 600n } });
+  await (await client.producer(topic)).publish({ payload: "job" });
+  const timeoutMs = 1000;
+  let outageEnd: number | undefined;
+  const refuseNacks: Interceptor = (next) => (request) => {
+    if (request.method.name !== "Nack") return next(request);
+    outageEnd ??= performance.now() + 2 * timeoutMs;
+    if (performance.now() < outageEnd) throw new ConnectError("the cluster is down", Code.Unavailable);
+    return next(request);
+  };
+  const worker = connect({ timeoutMs, interceptors: [refuseNacks] });
+  const attempts: number[] = [];
+  for await (const message of worker.subscribe(`${topic}/s`, { signal: AbortSignal.timeout(20_000), onError() {} })) {
+    attempts.push(message.attempt);
+    if (message.attempt === 2) break;
+    message.nack();
+  }
+  expect(attempts).toEqual([1, 2]);
 });

@@ -66,8 +66,8 @@ func warnOfLowDisks(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) []string {
 		}
 	}
 	if len(low) > 0 {
-		warn(std, []string{"the disk of " + strings.Join(low, ", ") + " is nearly full; publishes that need it fail, " +
-			"and they need it while another node is down, so make room before you restart one"})
+		warn(std, []string{"the disk of " + strings.Join(low, ", ") + " is nearly full; a partition refuses " +
+			"publishes if most of its replicas are on such disks or down, so make room now, and before any restart"})
 	}
 	return low
 }

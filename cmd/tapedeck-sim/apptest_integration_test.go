@@ -178,7 +178,7 @@ func TestIntegrationReplayKafkaServiceBugs(t *testing.T) {
 	}
 }
 
-// The sweep must catch the first bugs. For the others, the test only logs the result.
+// The sweep must catch the first three bugs. For the others, the test only logs the result.
 func TestIntegrationReplayOuterBugs(t *testing.T) {
 	const caught = 3
 	bugs := outerBugs(t)

@@ -69,6 +69,8 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 	now, cached := h.Now(), &d.summaries.all
 	if !t.admits.Failed {
 		cached = &d.summaries.untried
+	} else if t.yieldsLastAttempts {
+		cached = &d.summaries.early
 	}
 	if b := *cached; b != nil && d.isCurrent(b, now, t) {
 		return b
@@ -180,9 +182,9 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 	}
 }
 
-// withheld reports whether a message is delayed, is being dead-lettered, or has failed while only untried ones may go.
+// withheld reports whether a message is delayed, is being dead-lettered, or is a retry that the terms do not admit.
 func (p notedPartition) withheld(o model.Offset, now model.Mono, t *terms) bool {
-	if !t.admits.Failed && p.failure(o) != nil {
+	if f := p.failure(o); f != nil && !t.admitsRetry(f) {
 		return true
 	}
 	return p.delayEnd(o) > now || p.closed(o, t.attempts)

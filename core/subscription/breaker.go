@@ -211,13 +211,12 @@ func (s scope) syncBreaker(h host.Group) {
 		if f == nil || f.failures() == p.Failures {
 			return true
 		}
-		note := s.noted(p.Partition).notes.edit(p.Offset)
-		note.probedIn = s.st.breaker.OpenedAt
 		// Quick probes reach every key within seconds, so even a short outage would end in dead letters.
 		if p.IsQuick {
 			return true
 		}
-		if note.failedProbeOf == s.st.breaker.OpenedAt && s.st.blocksOthers(at) {
+		note := s.noted(p.Partition).notes.edit(p.Offset)
+		if note.failedProbeOf == s.st.breaker.OpenedAt && s.m.delivery(s.st).blocksOthers(h, at) {
 			s.ls.blocking = &at
 		}
 		note.failedProbeOf = s.st.breaker.OpenedAt
@@ -225,9 +224,15 @@ func (s scope) syncBreaker(h host.Group) {
 	})
 }
 
-// blocksOthers reports whether later messages must wait for this one.
-func (s *subscription) blocksOthers(at place) bool {
-	return !s.shared() || s.partitions[at.partition].leases.HasKey(at.offset)
+// blocksOthers implements delivery.
+func (d *sharedDelivery) blocksOthers(_ host.Group, at place) bool {
+	return d.st.partitions[at.partition].leases.HasSuccessor(at.offset)
+}
+
+// blocksOthers implements delivery. Before cluster version 7, a probe does not report the end of its log.
+func (d *orderedDelivery) blocksOthers(h host.Group, at place) bool {
+	mem := d.at(at.partition)
+	return max(mem.delivered, mem.logEnd) > at.offset+1 || compat.Active(h.Catalog()) < compat.V7
 }
 
 // delivered charges new leases to the breaker. With isProbe, the ranges have one message.
@@ -237,10 +242,14 @@ func (s scope) delivered(h host.Group, member model.MemberID, ranges []call.Rang
 		return
 	}
 	r := ranges[0]
-	number := s.ls.gate.ProbeSent(h.Now(), breaker.Probe{
+	probe := breaker.Probe{
 		PartitionOffset: call.PartitionOffset{Partition: r.Partition, Offset: r.From},
 		Failures:        s.st.partitions[r.Partition].failure(r.From).failures(),
-	})
+	}
+	if probe.Failures > 0 {
+		s.noted(r.Partition).notes.edit(r.From).probedIn = s.ls.gate.Round()
+	}
+	number := s.ls.gate.ProbeSent(h.Now(), probe, s.st.countSearchable(h))
 	// The new probe may succeed, so an earlier judgment is void.
 	s.ls.blocking = nil
 	if session := s.ls.sessions[member]; session != nil {

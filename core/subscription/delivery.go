@@ -75,6 +75,8 @@ type delivery interface {
 	succeeded(now model.Mono, at place)
 	// minDelay returns the least time before a failed message's next attempt.
 	minDelay(h host.Group, f *failure, t *terms) time.Duration
+	// blocksOthers reports whether a later message is known to wait for this one.
+	blocksOthers(h host.Group, at place) bool
 	// renewUnread returns the call's UnreadExtended.Deliveries.
 	renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64
 	// hasUntried reports whether a breaker's search has messages left.
@@ -164,6 +166,8 @@ type terms struct {
 	quota     uint64            // new leases that a pause or the breaker allows; see memberTerms
 	admits    breaker.Allowance // which messages the breaker allows
 	maxWindow int               // see window.go
+	// yieldsLastAttempts keeps the last attempts of failed messages from the pull; see failing_member.go.
+	yieldsLastAttempts bool
 
 	keyed      bool        // shared mode keeps the messages of a key in order
 	shareGroup bool        // a Kafka share group uses the subscription
@@ -230,6 +234,19 @@ func (t *terms) withoutRetries() terms {
 	untried.admits.Failed = false
 	return untried
 }
+
+func (t *terms) withoutLastAttempts() terms {
+	early := *t
+	early.yieldsLastAttempts = true
+	return early
+}
+
+// admitsRetry reports whether a failed message may be delivered again.
+func (t *terms) admitsRetry(f *failure) bool {
+	return t.admits.Failed && !(t.yieldsLastAttempts && t.isLastAttempt(f))
+}
+
+func (t *terms) isLastAttempt(f *failure) bool { return f.attempts+1 == t.attempts }
 
 // backoff is how long a message that came back this often waits.
 func (t *terms) backoff(attempts uint32) time.Duration {

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -41,7 +42,7 @@ func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
 	if i := slices.IndexFunc(d.reservations, func(r reservation) bool { return r.isOf(session, req.Scope) }); i >= 0 {
 		d.reservations[i].read = true
 	}
-	for _, b := range []*backlog{d.summaries.all, d.summaries.untried} {
+	for _, b := range []*backlog{d.summaries.all, d.summaries.early, d.summaries.untried} {
 		if b != nil {
 			b.supply = nil
 		}
@@ -98,6 +99,20 @@ func (d *sharedDelivery) supply(b *backlog, t *terms) *supply {
 	}
 	b.supply = s
 	return s
+}
+
+// fairShare returns the most messages for one pull. A member gives messages back when its jobs have become slower, and
+// the others do not know that yet. Each of them in turn would take all of those messages, and keep them for seconds.
+func (d *sharedDelivery) fairShare(now model.Mono, b *backlog, t *terms) uint64 {
+	// With key order, key_share.go divides the keys.
+	if d.st.keyed || !isWithin(d.givenBackAt, now, waitMemory) {
+		return math.MaxUint32
+	}
+	known, members := d.supply(b, t).known, uint64(len(d.st.members))
+	if known == 0 || members <= 2 {
+		return math.MaxUint32
+	}
+	return (known + members - 1) / members
 }
 
 // waitsItsTurn reports whether a pull stays behind the reservations, which hold so many messages.
@@ -200,10 +215,7 @@ func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 }
 
 func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
-	if d.yieldsRetries(h, mb.joined, t) {
-		untried := t.withoutRetries()
-		t = &untried
-	}
+	t = d.limitRetries(h, mb.joined, t)
 	b := d.backlog(h, t)
 	for p := range d.st.partitions {
 		part, pb := &d.st.partitions[p], &b.partitions[p]

@@ -11,39 +11,76 @@ import (
 
 // A broken member fails each message at once, so it is always free, and would use up all attempts while others work.
 // In shared mode, a member that keeps failing therefore gets no retries while another one is healthy. It still gets
-// untried messages, and now and then one retry, so that it can show that it works again.
+// untried messages, and now and then one retry, so that it can show that it works again. A long job shows that before
+// it ends: a member that keeps a message through its *probation* gets all retries but the last attempts.
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
 // until it has acked one that it got later. Once several streams have done that, any stream with a running handler may
-// be next, so those leave retries to a member that holds nothing. A share consumer that is stopping releases what its
-// last poll returns. None of this is replicated.
+// be next. Those leave retries to a member that holds nothing, and get no last attempt before they have passed a
+// probation. A share consumer that is stopping releases what its last poll returns. None of this is replicated.
 
 const (
 	// failingAfter is the number of nacked messages without an ack from which a member is failing.
 	failingAfter = 3
 	// trialInterval is the time between the retries that a failing member gets.
 	trialInterval = 5 * time.Second
-	// lastAttemptDelay gives other messages time to show which members are stopping. It applies once minStopping of
-	// them may be.
-	minStopping      = 3
-	lastAttemptDelay = 1500 * time.Millisecond
+	// minStopping is the number of members that may be stopping from which the others are suspected too.
+	minStopping = 3
+	// nackTime is how long a member that fails at once or is stopping needs to return a message.
+	nackTime = 1500 * time.Millisecond
 	// maxExpiryJitter bounds the random delay after a message that has failed before expires in a stream.
 	maxExpiryJitter = 2 * time.Second
 )
 
 // outcomes is what became of a member's latest deliveries.
 type outcomes struct {
-	failures int        // since its last ack
-	trialAt  model.Mono // the earliest time of its next retry, while it is failing
+	failures       int           // of deliveries from firstFailed on, none of which it has acked
+	firstFailed    uint64        // a delivery
+	slowestFailure time.Duration // among those, from the delivery to the nack
+	trialAt        model.Mono    // the earliest time of its next retry, while it is failing
 	// nackedAfter is the subscription's number of deliveries at the latest nack or expiry of a Pub/Sub stream or a
 	// share consumer. It is 0 once that has acked a later delivery.
 	nackedAfter uint64
+	// probationFrom is the first delivery since its latest nack or suspicion, or model.Never before that.
+	probationFrom model.Mono
 }
 
 func (o *outcomes) mayBeStopping() bool { return o.nackedAfter != 0 }
 
 func (o *outcomes) isFailing() bool { return o.failures >= failingAfter }
+
+func (o *outcomes) isOnProbation(now model.Mono) bool {
+	if o.probationFrom == 0 {
+		return false
+	}
+	return o.probationFrom == model.Never || now.Sub(o.probationFrom) < max(nackTime, 2*o.slowestFailure)
+}
+
+func (o *outcomes) delivered(now model.Mono) { o.probationFrom = min(o.probationFrom, now) }
+
+func (o *outcomes) acked(delivery uint64) {
+	// An older job may have begun before the member broke.
+	if delivery >= o.firstFailed {
+		o.failures = 0
+		o.slowestFailure = 0
+	}
+	if delivery > o.nackedAfter {
+		o.nackedAfter = 0
+	}
+}
+
+func (o *outcomes) nacked(now model.Mono, delivery uint64, heldFor time.Duration) {
+	if o.failures == 0 {
+		o.firstFailed = delivery
+	}
+	if !o.isFailing() {
+		o.failures++
+		o.trialAt = now.Add(trialInterval)
+	}
+	o.slowestFailure = max(o.slowestFailure, heldFor)
+	o.probationFrom = model.Never
+}
 
 // succeeded implements delivery.
 func (d *sharedDelivery) succeeded(now model.Mono, at place) {
@@ -53,10 +90,7 @@ func (d *sharedDelivery) succeeded(now model.Mono, at place) {
 		return
 	}
 	c.noteSettled(now, held)
-	c.outcomes.failures = 0
-	if held.Delivery > c.outcomes.nackedAfter {
-		c.outcomes.nackedAfter = 0
-	}
+	c.outcomes.acked(held.Delivery)
 }
 
 // succeeded implements delivery. Only a partition's owner can retry its messages.
@@ -71,16 +105,14 @@ func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
 			continue
 		}
 		c.noteSettled(now, held)
-		if !c.outcomes.isFailing() {
-			c.outcomes.failures++
-			c.outcomes.trialAt = now.Add(trialInterval)
-		}
+		leasedAt := d.leaseOf(place{items[i].partition, items[i].offset}).Since
+		c.outcomes.nacked(now, held.Delivery, now.Sub(leasedAt))
 	}
-	d.noteReturns(items)
+	d.noteReturns(now, items)
 }
 
 // noteReturns marks the streams and share consumers whose leases are about to end without an ack.
-func (d *sharedDelivery) noteReturns(items []returned) {
+func (d *sharedDelivery) noteReturns(now model.Mono, items []returned) {
 	for i := range items {
 		held, _ := d.st.returned(&items[i])
 		c := d.workers[held.Session]
@@ -88,8 +120,26 @@ func (d *sharedDelivery) noteReturns(items []returned) {
 			continue
 		}
 		mb := d.st.session(held.Session)
-		if isShare := mb != nil && mb.consumer == call.ConsumerShare; isShare || c.client != nil {
-			c.outcomes.nackedAfter = d.st.deliveries
+		if isShare := mb != nil && mb.consumer == call.ConsumerShare; !isShare && c.client == nil {
+			continue
+		}
+		isFirstReturn := !c.outcomes.mayBeStopping()
+		c.outcomes.nackedAfter = d.st.deliveries
+		if isFirstReturn {
+			d.suspectStreams(now)
+		}
+	}
+}
+
+// suspectStreams puts all streams on probation when the number of stopping members reaches minStopping. Further
+// returns do not, or frequent bad messages would keep their own last attempts from every stream.
+func (d *sharedDelivery) suspectStreams(now model.Mono) {
+	if stopping, _ := d.countStopping(now); stopping != minStopping {
+		return
+	}
+	for _, c := range d.workers { // order: it only sets a field of each
+		if c.client != nil {
+			c.outcomes.probationFrom = model.Never
 		}
 	}
 }
@@ -142,13 +192,13 @@ func (d *sharedDelivery) minDelay(h host.Group, f *failure, t *terms) time.Durat
 	if f.cause == causeTimedOut && f.attempts > 1 && d.mayHaveStoppingStream() {
 		return time.Duration(h.Rand() % uint64(maxExpiryJitter))
 	}
-	if isLastAttempt := f.attempts+1 == t.attempts; !isLastAttempt {
+	if !t.isLastAttempt(f) {
 		return 0
 	}
 	// If many members stop at once, each attempt can go to another one that has not shown it yet, within a fraction of
 	// a second.
 	if stopping, others := d.countStopping(h.Now()); stopping >= max(int(f.attempts), minStopping) && others > 1 {
-		return lastAttemptDelay
+		return nackTime
 	}
 	return 0
 }
@@ -165,35 +215,63 @@ func (d *sharedDelivery) mayHaveStoppingStream() bool {
 	return false
 }
 
-// yieldsRetries reports whether a member leaves the retries to another one.
-func (d *sharedDelivery) yieldsRetries(h host.Group, session uint64, t *terms) bool {
-	c := d.workers[session]
+// limitRetries returns the terms of a member's pull, without the retries that it leaves to other members.
+func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *terms {
+	c, now := d.workers[session], h.Now()
 	// The failures of probes use no attempts. In a share group, Kafka offers a released record to any member, but a
 	// Pub/Sub stream on the same subscription is none of those.
 	if c == nil || t.probing || (t.shareGroup && c.client == nil) {
-		return false
+		return t
 	}
-	if c.outcomes.mayBeStopping() {
-		if _, others := d.countStopping(h.Now()); others > 0 {
+	b := d.backlog(h, t)
+	isBusyStream := c.client != nil && b.member(session).leased > 0
+	isBroken := c.outcomes.isFailing() && d.hasHealthyMember(h, t)
+
+	var limited terms
+	switch {
+	case c.outcomes.mayBeStopping() && d.hasRunningMember(now, b, b.member(session).leased > 0),
+		isBusyStream && d.prefersIdleMember(now, b),
+		isBroken && c.outcomes.isOnProbation(now):
+		limited = t.withoutRetries()
+	case isBroken, d.mayStopNext(now, c, b.member(session)):
+		limited = t.withoutLastAttempts()
+	default:
+		return t
+	}
+	return &limited
+}
+
+// mayStopNext reports whether a member is a busy stream that has been suspected, and has shown nothing since.
+func (d *sharedDelivery) mayStopNext(now model.Mono, c *competing, held memberBacklog) bool {
+	isBusyStream := c.client != nil && held.leased > 0 && now.Sub(held.since) < d.hungAfter()
+	return isBusyStream && !c.outcomes.mayBeStopping() && c.outcomes.isOnProbation(now)
+}
+
+// hasRunningMember reports whether a member waits for retries that is less likely to be stopping than one that has
+// nacked. A stream that is stopping ends once it holds nothing, so only a busy one is more likely than a suspected one.
+func (d *sharedDelivery) hasRunningMember(now model.Mono, b *backlog, isNackerBusy bool) bool {
+	for session, c := range d.workers { // order: any one decides
+		if c.canTakeRetry(now) && (isNackerBusy || !d.mayStopNext(now, c, b.member(session))) {
 			return true
 		}
 	}
-	b := d.backlog(h, t)
-	if isBusyStream := c.client != nil && b.member(session).leased > 0; isBusyStream && d.prefersIdleMember(h.Now(), b) {
-		return true
-	}
-	return c.outcomes.isFailing() && d.hasHealthyMember(h, t)
+	return false
+}
+
+// hungAfter bounds the time for which a retry waits for the end of a job.
+func (d *sharedDelivery) hungAfter() time.Duration {
+	return cmp.Or(d.ls.settings.StuckAfter, model.DefaultStuckAfter)
 }
 
 // hasHealthyMember reports whether a member is neither failing nor stopping, and takes messages.
 func (d *sharedDelivery) hasHealthyMember(h host.Group, t *terms) bool {
-	b, hungAfter := d.backlog(h, t), cmp.Or(d.ls.settings.StuckAfter, model.DefaultStuckAfter)
+	b := d.backlog(h, t)
 	for i := range d.st.members {
 		other := d.st.members[i].joined
 		c := d.workers[other]
 		isFailing := c != nil && c.outcomes.isFailing()
 		isAsking := c != nil && isWithin(c.pulls.askedAt, h.Now(), trialInterval)
-		isWorking := b.member(other).leased > 0 && h.Now().Sub(b.member(other).since) < hungAfter
+		isWorking := b.member(other).leased > 0 && h.Now().Sub(b.member(other).since) < d.hungAfter()
 		isDraining := d.ls.sessions[d.st.members[i].id].drain != nil
 		isStopping := isDraining || (c != nil && c.outcomes.mayBeStopping())
 		if !isFailing && !isStopping && (isAsking || isWorking) {

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -29,6 +30,33 @@ func TestRetriesAvoidAFailingMember(t *testing.T) {
 	b.wantGave(b.draw("good", 0, 3, 4), got{1, 3}, got{2, 3}, got{3, 3})
 }
 
+func TestAnOlderJobDoesNotClearAFailingMember(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	b.draw("good", 0, 1, 5)
+	older := b.draw("broken", 0, 1, 5)
+	b.giveBack("broken", b.draw("broken", 0, 3, 5), 0, 2, 3, 4)
+	b.ackEach("broken", older.Generation, 1)
+	b.pass(time.Second)
+	b.wantGave(b.draw("broken", 0, 3, 5))
+}
+
+func TestALongJobShowsThatAMemberWorksAgain(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 3})
+	b.draw("busy", 0, 1, 5)
+	b.giveBack("a", b.draw("a", 0, 1, 2), 0, 1)
+	b.pass(time.Second)
+	failing := b.draw("a", 0, 4, 5)
+	b.pass(time.Second)
+	b.giveBack("a", failing, 0, 1, 2, 3, 4)
+	b.pass(trialInterval)
+	b.wantGave(b.draw("a", 0, 4, 5), got{2, 2})
+	b.pass(nackTime)
+	b.wantGave(b.draw("a", 0, 4, 5)) // its failures took a second
+
+	b.pass(time.Second)
+	b.wantGave(b.draw("a", 0, 4, 5), got{3, 2}, got{4, 2}) // without the last attempt of 1
+}
+
 func TestRetriesDoNotWaitForAMemberThatHangs(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
 	b.draw("hung", 0, 1, 4)
@@ -45,6 +73,22 @@ func TestRetriesGoOnWhenAllMembersFail(t *testing.T) {
 	b.pass(time.Second)
 	if got := gave(b.draw("a", 0, 6, 6)); len(got) != 6 {
 		t.Fatalf("given %v", got)
+	}
+}
+
+func TestGivenBackMessagesAreDividedAmongTheMembers(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	d := b.draw("a", 0, 90, 90)
+	b.draw("b", 0, 90, 90)
+	b.draw("c", 0, 90, 90)
+	must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: d.Generation, Unsent: true,
+		Offsets: at(0, offsets(0, 90)...), Deliveries: slices.Repeat([]uint64{d.Delivery}, 90)})
+	if n := len(gave(b.draw("b", 0, 90, 90))); n != 30 {
+		t.Fatalf("one of three members got %d of 90 messages", n)
+	}
+	b.pass(waitMemory)
+	if n := len(gave(b.draw("c", 0, 90, 90))); n != 60 {
+		t.Fatalf("later, it got %d of 60", n)
 	}
 }
 

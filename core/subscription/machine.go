@@ -197,7 +197,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 		m.delivery(st).resume(h, &t)
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
-		ls.gate.TakeOver(&st.breaker, h.Now(), st.countSearchable(h))
+		ls.gate.Sync(&st.breaker, h.Now())
 		if resumedAt := m.notes.of(id).resumedAt; resumedAt != 0 {
 			ls.health.Resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
 		}

@@ -38,8 +38,8 @@ type failureNote struct {
 	firstAt       model.Wall     // of the first failure or deferral that this replica has applied, by the age clock
 	lastAt        model.Wall     // of the last failure, by the age clock; 0: it came with a snapshot
 	until         model.Mono     // failure.notBefore on the leader's clock
-	probedIn      model.Wall     // the opening of the breaker under which it has last failed as a probe
-	failedProbeOf model.Wall     // likewise, as a scheduled probe
+	probedIn      uint64         // the breaker's round in which it was last a probe
+	failedProbeOf model.Wall     // the opening of the breaker under which it has last failed as a scheduled probe
 	report        *failureReport // of the last failure; see notedFailures
 }
 

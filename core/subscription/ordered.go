@@ -79,6 +79,7 @@ type partitionMemory struct {
 	seenCursor  model.Offset // the cursor when this memory was last used
 	reportedEnd model.Offset // of what the owner held at its last report
 
+	logEnd        model.Offset // as far as a pull of one message, such as a probe, has seen it
 	grantedCursor model.Offset // at the last grant that found it active
 
 	deliveredAt model.Mono // of the latest delivery
@@ -376,6 +377,12 @@ func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted granted
 // that this replica still leads: a deposed leader would hand out again what the
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
 func (d *orderedDelivery) deliver(h host.Group, w *wait, req *call.Deliver) {
+	for _, end := range req.Ends {
+		if d.st.inRange(end.Partition) == nil {
+			mem := d.at(end.Partition)
+			mem.logEnd = max(mem.logEnd, end.Offset)
+		}
+	}
 	c := &skipCommand{id: d.st.id}
 	for _, skip := range req.Skips {
 		part := &d.st.partitions[skip.Partition]

@@ -14,7 +14,7 @@ import (
 //
 //	newest   the last untried message, unless a later one has failed; good messages most likely follow the bad ones
 //	sample   an untried message from anywhere, because good ones may also lie between two bursts
-//	retry    a failed message from anywhere, if possible one that has not been a probe since the breaker opened
+//	retry    a failed message from anywhere, if possible one that has not been a probe in this round
 //
 // The grant also lists the ends of the logs. Reading there leases nothing, but shows newer messages and their keys.
 
@@ -125,12 +125,12 @@ func (d *sharedDelivery) retriable(h host.Group, p model.Partition, t *terms) (r
 	return ready
 }
 
-// unprobed returns those failed messages that have not been a probe since the breaker opened.
+// unprobed returns those failed messages that have not been a probe in this round.
 func (d *sharedDelivery) unprobed(p model.Partition, failed intervals) (out intervals) {
-	notes := d.noted(p).notes
+	notes, round := d.noted(p).notes, d.ls.gate.Round()
 	for _, x := range failed {
 		for o := x.from; o < x.to; o++ {
-			if notes.find(o).probedIn != d.st.breaker.OpenedAt {
+			if notes.find(o).probedIn != round {
 				out.push(o)
 			}
 		}

@@ -138,15 +138,88 @@ func TestFailedGoodMessagesAreFound(t *testing.T) {
 	}
 }
 
+func TestAGoodMessageAmongFailedOnesIsFoundAfterALongOutage(t *testing.T) {
+	b, log := controlBench(t, 1, sharedWithBreaker(0)), testLog{end: 40}
+	b.Cat.Cluster = compat.V7
+	b.handleFor(2*time.Minute, log, 40, isNever)
+	if good, _ := b.handleFor(25*time.Second, log, 40, func(o model.Offset) bool { return o == 7 }); good != 1 {
+		t.Fatal("the good message still waits")
+	}
+}
+
 func TestProbesArePacedAndSlowDownWhenAllHaveBeenTried(t *testing.T) {
 	b, log := openBreaker(t, false, 60)
 	if _, calls := b.handleFor(10*time.Second, log, 100, isNever); calls < 30 || calls > 50 {
 		t.Fatalf("%d probes in the first 10 s; want 3 to 5 a second", calls)
 	}
+
+	b, log = openBreaker(t, false, breaker.Threshold)
+	b.Cat.Cluster = compat.V7
 	b.handleFor(20*time.Second, log, 100, isNever)
-	if _, calls := b.handleFor(30*time.Second, log, 100, isNever); calls < 2 || calls > 3 {
-		t.Fatalf("%d probes in 30 s; want one in 10 s", calls)
+	if _, calls := b.handleFor(30*time.Second, log, 100, isNever); calls < 10 || calls > 15 {
+		t.Fatalf("%d probes in 30 s; want one of each message in 10 s", calls)
 	}
+}
+
+func TestTheBreakerAwaitsTheMessagesOfASearch(t *testing.T) {
+	b, log := openBreaker(t, false, 20)
+	b.Cat.Cluster = compat.V7
+	b.handleFor(time.Second, log, 1, func(o model.Offset) bool { return o == log.end-1 })
+	b.giveBack("a", b.draw("a", 0, 2, log.end), 0, 0, 1)
+	b.handleFor(1500*time.Millisecond, log, 1, isNever)
+	b.pass(time.Second)
+	var prefetched *call.Delivered
+	for range 6 { // a slow consumer takes all that is left
+		if d := b.pullFrom(log, "a", 100); len(d.Ranges) > 0 {
+			prefetched = d
+		}
+		b.pass(time.Second)
+	}
+	b.ackEach("a", prefetched.Generation, gave(prefetched)[0].offset)
+	b.pass(10 * time.Second)
+	b.wantBreaker(call.BreakerClosed, breaker.Budget)
+}
+
+func TestTheBreakerDeadLettersOnlyAMessageThatBlocksAnother(t *testing.T) {
+	const keys = breaker.Threshold
+	for messages, wantBudget := range map[model.Offset]uint32{keys: breaker.Budget, 2 * keys: breaker.Budget - 1} {
+		s := sharedWithBreaker(5)
+		s.KeyOrdered = true
+		b := benchWithDeadLetterTopic(t, 1, s)
+		log := testLog{end: messages, key: func(o model.Offset) string { return fmt.Sprint(o % keys) }}
+		for i := 0; i < 90 && b.described().Health.Breaker.BudgetLeft == breaker.Budget; i++ {
+			b.handleFor(time.Second, log, keys, isNever)
+		}
+		b.wantBreaker(call.BreakerOpen, wantBudget)
+	}
+}
+
+func TestTheBreakerKeepsTheLastMessageOfAPartition(t *testing.T) {
+	for end, wantBudget := range map[model.Offset]uint32{1: breaker.Budget, 2: breaker.Budget - 1} {
+		b := benchWithDeadLetterTopic(t, breaker.Threshold, model.SubscriptionSettings{CircuitBreaker: model.On,
+			MaxAttempts: 5})
+		for i := 0; i < 600 && b.described().Health.Breaker.BudgetLeft == breaker.Budget; i++ {
+			g := b.grant("a", 0)
+			for _, r := range g.Ranges {
+				d := must[*call.Delivered](b, &call.Deliver{Target: target(), Member: "a", Generation: g.Generation,
+					Ranges: []call.Range{span(r.Partition, 0, 1)}, Ends: at(r.Partition, end)})
+				if len(d.Ranges) > 0 {
+					must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g.Generation,
+						Offsets: at(r.Partition, 0)})
+				}
+			}
+			b.pass(time.Second)
+		}
+		b.wantBreaker(call.BreakerOpen, wantBudget)
+	}
+}
+
+func benchWithDeadLetterTopic(t *testing.T, partitions int, s model.SubscriptionSettings) *bench {
+	s.DeadLetterTopic = "dead"
+	b := controlBench(t, partitions, s)
+	b.Cat.Cluster = compat.V7
+	b.Cat.PutTopic(&model.Topic{ID: 2, Name: "dead", Partitions: []model.GroupID{deadGroup}})
+	return b
 }
 
 func TestFailuresLeaveRoomInTheWindowForProbes(t *testing.T) {

@@ -245,8 +245,29 @@ func TestALastAttemptWaitsWhileStreamsMayBeStopping(t *testing.T) {
 		b.giveBack("anyone", s.take(1), 0, 0)
 	}
 	b.wantGave(streams[minStopping].take(1))
-	b.keepAlive(lastAttemptDelay)
+	b.keepAlive(nackTime)
 	b.wantGave(streams[minStopping].take(1), got{0, minStopping + 1})
+}
+
+func TestALastAttemptAvoidsABusyStreamThatMayStopNext(t *testing.T) {
+	b := newStream(t, model.SubscriptionSettings{MaxAttempts: minStopping + 1}).bench
+	var busy []*testStream
+	for _, name := range []model.MemberID{"a", "b", "c", "d"} {
+		s := &testStream{bench: b, member: name}
+		busy = append(busy, s)
+		s.take(model.Offset(len(busy)))
+	}
+	const retry = minStopping + 1
+	for _, s := range busy[:minStopping] {
+		b.giveBack("anyone", s.take(retry+1), 0, retry)
+	}
+	remaining := busy[minStopping]
+	b.keepAlive(2 * nackTime)
+	b.wantGave(remaining.take(retry + 1))
+
+	b.wantGave(remaining.take(retry+2), got{retry + 1, 1})
+	b.keepAlive(nackTime) // it has kept a new message
+	b.wantGave(remaining.take(retry+1), got{retry, minStopping + 1})
 }
 
 func TestARetryGoesToAnIdleMemberWhileStreamsMayBeStopping(t *testing.T) {

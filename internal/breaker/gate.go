@@ -30,8 +30,8 @@ const (
 	searchTime = 20 * time.Second
 	searchStep = 8
 
-	// MaxQuick bounds the messages that quick probes and a search deliver without a success. The coordinator must
-	// remember each that fails, and this is half of what a partition has room for.
+	// MaxQuick bounds the messages that a search and the probes of untried messages deliver without a success. The
+	// coordinator must remember each that fails, and this is half of what a partition has room for.
 	MaxQuick = 5000
 )
 
@@ -75,11 +75,10 @@ type Gate struct {
 	rampStep int        // to which rampUsed belongs
 	rampUsed uint64
 
-	search  search
-	retried uint64 // by searchFailed
-	quick   uint64 // see MaxQuick
-	// quickRetries is how many more failed messages may be probed at the pace of untried ones.
-	quickRetries uint64
+	search     search
+	searchedAt model.Mono // its latest delivery
+	retried    uint64     // by searchFailed
+	quick      uint64     // see MaxQuick
 }
 
 // Sync follows a change of the state.
@@ -89,7 +88,7 @@ func (g *Gate) Sync(s *State, now model.Mono) {
 	case !s.Enabled:
 		*g = Gate{}
 	case s.Open && !wasOpen:
-		*g = Gate{probes: prober{sent: g.probes.sent}, forceFrom: now, quick: g.quick, quickRetries: g.quickRetries}
+		*g = Gate{probes: prober{sent: g.probes.sent}, forceFrom: now, quick: g.quick}
 		g.probes.restart(now)
 	case !s.Open && wasOpen:
 		*g = Gate{probes: prober{sent: g.probes.sent}, closedAt: now}
@@ -104,24 +103,19 @@ func (g *Gate) Sync(s *State, now model.Mono) {
 	}
 }
 
-// TakeOver starts a new leader's memory. failed is as in Backlog: it cannot know which of those were probes already.
-func (g *Gate) TakeOver(s *State, now model.Mono, failed uint64) {
-	g.quickRetries = failed
-	g.Sync(s, now)
-}
-
 // MustOpen reports whether a tripping breaker has waited long enough.
 func (g *Gate) MustOpen(now model.Mono, b Backlog) bool {
 	if now < g.TripAt() {
 		return false
 	}
 	g.search = g.nextSearch(now, b)
-	awaitsHandlers := now < g.trippingSince.Add(maxTripDelay) && b.OldestLease() < g.trippingSince
+	// A consumer may have prefetched all that a search has found, and only a probe's success would count later.
+	awaitedBefore := max(g.trippingSince, g.searchedAt.Add(1))
+	awaitsHandlers := now < g.trippingSince.Add(maxTripDelay) && b.OldestLease() < awaitedBefore
 	if g.search != noSearch || awaitsHandlers {
 		g.tripAt = now.Add(tripDelay)
 		return false
 	}
-	g.quickRetries = b.Failed
 	return true
 }
 
@@ -203,7 +197,7 @@ func (g *Gate) NextAllowance(now model.Mono, lastProbe uint64) model.Mono {
 
 // Delivered charges messages that are no probes to the allowance.
 func (g *Gate) Delivered(now model.Mono, messages uint64) {
-	if !g.Recovering(now) {
+	if messages == 0 || !g.Recovering(now) {
 		return
 	}
 	if step := g.stepAt(now); step != g.rampStep {
@@ -213,6 +207,7 @@ func (g *Gate) Delivered(now model.Mono, messages uint64) {
 	g.rampUsed += messages
 	if g.search != noSearch {
 		g.quick += messages
+		g.searchedAt = now
 	}
 	if g.search == searchFailed {
 		g.retried += messages
@@ -222,7 +217,7 @@ func (g *Gate) Delivered(now model.Mono, messages uint64) {
 // MayForce reports whether it is time to dead-letter a message that blocks all others.
 func (g *Gate) MayForce(s *State, now model.Mono) bool {
 	delay := min(firstForceDelay<<s.forced, maxForceDelay)
-	isLastResort := !g.succeeded && !g.probes.hasQuickProbes(now)
+	isLastResort := !g.succeeded && !g.probes.isSearching(now)
 	return s.Open && isLastResort && s.BudgetLeft() > 0 && now >= g.forceFrom.Add(delay)
 }
 

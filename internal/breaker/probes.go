@@ -7,9 +7,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// An open breaker sends two kinds of probes. Quick ones look for a good message among the bad: they take the untried
-// messages, and then as many failed ones as there were at the opening. Scheduled ones take failed messages at growing
-// intervals, to notice the end of an outage.
+// An open breaker sends two kinds of probes. Scheduled ones take a failed message at growing intervals, to notice the
+// end of an outage. That message may be bad, so quick probes look for a good one: they take the untried messages, and
+// then the other failed ones. A *round* probes each failed message once, and the next scheduled probe starts another.
 
 const (
 	// quickInterval is the least time between any probe and a quick one.
@@ -43,6 +43,12 @@ type prober struct {
 	// quickFrom leaves consumers a second to finish the messages that they had received before the opening.
 	quickFrom model.Mono
 	untried   uint64
+
+	round      uint64 // the number of its first probe; 0: none has begun
+	roundLeft  uint64 // its remaining probes
+	isRepeated bool   // it is not the first round
+	// firstTryAt is the time of the latest quick probe of an untried message or in the first round; 0: there was none.
+	firstTryAt model.Mono
 }
 
 func (p *prober) restart(now model.Mono) {
@@ -62,8 +68,19 @@ func (p *prober) awaitsQuick() bool {
 	return false
 }
 
-func (p *prober) hasQuickProbes(now model.Mono) bool {
-	return p.quickAt != 0 && now < p.quickAt.Add(MaxProbeInterval)
+// isSearching reports whether probes have lately found a message that had not been one.
+func (p *prober) isSearching(now model.Mono) bool {
+	return p.firstTryAt != 0 && now < p.firstTryAt.Add(MaxProbeInterval)
+}
+
+// countRetry takes the probe of a failed message. failed is as in Backlog.
+func (p *prober) countRetry(failed uint64) {
+	if p.roundLeft == 0 {
+		p.isRepeated = p.round != 0
+		p.round = p.sent + 1
+		p.roundLeft = max(failed, 1)
+	}
+	p.roundLeft--
 }
 
 // probeTimes returns when a member may get each kind of probe. Recent receivers wait longer, because a single broken
@@ -89,31 +106,47 @@ func (g *Gate) probeAllowance(now model.Mono, lastProbe uint64) (a Allowance) {
 		a.Messages = 1
 	}
 	a.Untried = isQuickDue
-	a.Failed = isScheduledDue || (isQuickDue && g.quickRetries > 0)
+	a.Failed = isScheduledDue || (isQuickDue && g.probes.roundLeft > 0)
 	// With a slow handler both kinds are always due, and take turns.
 	a.FailedFirst = isScheduledDue && g.probes.quickAt == g.probes.lastAt
 	return a
 }
 
-// NextProbe returns the time of the next scheduled probe.
-func (g *Gate) NextProbe() model.Mono { return g.probes.schedule.Next }
+// NextProbe returns the time of the next probe of a failed message.
+func (g *Gate) NextProbe() model.Mono {
+	quickAt, scheduledAt := g.probeTimes(0)
+	if g.probes.roundLeft == 0 {
+		return scheduledAt
+	}
+	return min(quickAt, scheduledAt)
+}
 
-// ProbeSent notes a probe and returns its number.
-func (g *Gate) ProbeSent(now model.Mono, probe Probe) uint64 {
+// Round identifies the round to which the next probe of a failed message belongs. It is never 0.
+func (g *Gate) Round() uint64 {
+	if g.probes.roundLeft == 0 {
+		return g.probes.sent + 1
+	}
+	return g.probes.round
+}
+
+// ProbeSent notes a probe and returns its number. failed is as in Backlog.
+func (g *Gate) ProbeSent(now model.Mono, probe Probe, failed uint64) uint64 {
 	p := &g.probes
 	isUntried := probe.Failures == 0
 	probe.IsQuick = isUntried || now < p.schedule.Next
-	switch {
-	case isUntried:
+	if isUntried {
 		p.untried++
-	case probe.IsQuick:
-		g.quickRetries -= min(g.quickRetries, 1)
-	default:
-		p.schedule.Postpone(now, firstScheduledInterval)
+		g.quick++
+	} else {
+		p.countRetry(failed)
 	}
 	if probe.IsQuick {
 		p.quickAt = now
-		g.quick++
+	} else {
+		p.schedule.Postpone(now, firstScheduledInterval)
+	}
+	if probe.IsQuick && (isUntried || !p.isRepeated) {
+		p.firstTryAt = now
 	}
 	if len(p.recent) == maxProbes {
 		p.recent = p.recent[1:]

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -165,8 +166,14 @@ func (t *Table) Keys(messages Range) iter.Seq2[model.Offset, Key] {
 	}
 }
 
-// HasKey reports whether the table has a message that later ones of its key would wait for.
-func (t *Table) HasKey(o model.Offset) bool {
+// HasSuccessor reports whether a table with key order has a later message of a message's key.
+func (t *Table) HasSuccessor(o model.Offset) bool {
 	i, found := t.slots.find(o)
-	return t.keyOrdered && found && t.slots.items[i].value.key != NoKey
+	if !t.keyOrdered || !found {
+		return false
+	}
+	key := t.slots.items[i].value.key
+	return key != NoKey && slices.ContainsFunc(t.slots.items[i:], func(r run[slot]) bool {
+		return r.value.key == key && r.To > o+1
+	})
 }

@@ -23,11 +23,21 @@ func (r *round) spare() uint64 {
 	return maxSpare
 }
 
-// noteLogEnd notes how far a partition's log reaches beyond a read. The coordinator can then give
-// concurrent pulls separate ranges, unless keys or a filter decide which messages they need.
+// reportsLogEnd reports whether the coordinator needs to know how far the log of a scan reaches.
+func (r *round) reportsLogEnd(s *scan) bool {
+	set, version := &r.sub.Settings, compat.Active(r.h.Catalog())
+	if !r.shared() {
+		// An open breaker dead-letters a message only if others wait behind it.
+		mayBeProbe := set.CircuitBreaker == model.On && s.rest.To != 0
+		return mayBeProbe && version >= compat.V7
+	}
+	// It can give concurrent pulls separate ranges, unless keys or a filter decide which messages they need.
+	return r.competes() && !set.KeyOrdered && set.Filter == "" && version >= compat.V3
+}
+
+// noteLogEnd notes how far a partition's log reaches beyond a read.
 func (r *round) noteLogEnd(s *scan, res *call.ReadResult) {
-	if set := &r.sub.Settings; !r.competes() || set.KeyOrdered || set.Filter != "" ||
-		compat.Active(r.h.Catalog()) < compat.V3 {
+	if !r.reportsLogEnd(s) {
 		return
 	}
 	end := max(res.Next, res.HighWatermark)

@@ -48,9 +48,11 @@ type progressRun struct {
 	isInBurst    bool // every new message is bad
 	lettersRead  model.Offset
 	outageEnd    time.Duration
-	failedOverAt time.Duration // when the coordinator last had a new leader at the latest
-	judgedAt     time.Duration
-	resumeAt     time.Duration // of a pause without an end; 0: none
+	// longLeasesEnd is when the leases of crashed subscribers end after a failover.
+	longLeasesEnd time.Duration
+	failedOverAt  time.Duration // when the coordinator last had a new leader at the latest
+	judgedAt      time.Duration
+	resumeAt      time.Duration // of a pause without an end; 0: none
 }
 
 func drawnProgress(c *cluster) {

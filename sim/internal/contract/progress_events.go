@@ -18,11 +18,13 @@ type progressEvent struct {
 }
 
 var (
-	secondOutageEvent = progressEvent{"one outage follows another", 10, (*progressRun).beginTwoOutages}
-	joinEvent         = progressEvent{"workers join", 70, (*progressRun).addWorkers}
-	scaleDownEvent    = progressEvent{"all workers but one leave", 10, (*progressRun).scaleDown}
-	burstEvent        = progressEvent{"bad messages arrive", 25, (*progressRun).publishBursts}
-	outageEvent       = progressEvent{"an outage begins", 20, (*progressRun).beginOutage}
+	secondOutageEvent   = progressEvent{"one outage follows another", 10, (*progressRun).beginTwoOutages}
+	joinEvent           = progressEvent{"workers join", 70, (*progressRun).addWorkers}
+	scaleDownEvent      = progressEvent{"all workers but one leave", 10, (*progressRun).scaleDown}
+	quietScaleDownEvent = progressEvent{"the traffic ends, and all workers but one leave", 0,
+		(*progressRun).scaleDownWithoutTraffic}
+	burstEvent  = progressEvent{"bad messages arrive", 25, (*progressRun).publishBursts}
+	outageEvent = progressEvent{"an outage begins", 20, (*progressRun).beginOutage}
 )
 
 var progressEvents = []progressEvent{
@@ -66,6 +68,14 @@ func (r *progressRun) scaleDown() {
 	for len(r.workers) > 1 {
 		r.removeWorker()
 	}
+}
+
+// scaleDownWithoutTraffic leaves a single message to show which workers are stopping.
+func (r *progressRun) scaleDownWithoutTraffic() {
+	r.publishEvery = 0
+	r.observe(tick)
+	r.scaleDown()
+	r.publishMixed(1)
 }
 
 func (r *progressRun) crashWorker() { r.takeWorker().crash() }
@@ -114,6 +124,14 @@ func (r *progressRun) beginTwoOutages() {
 }
 
 func (r *progressRun) breakWorker() { random.Pick(r.events, r.workers...).state().member.Break() }
+
+func (r *progressRun) breakWorkerBriefly() {
+	member := random.Pick(r.events, r.workers...).state().member
+	member.Break()
+	r.publishMixed(100)
+	r.observe(tick)
+	member.Recover()
+}
 
 func (r *progressRun) pause() {
 	if r.monitor.IsPaused() {
@@ -164,5 +182,5 @@ func (r *progressRun) failOver() {
 	r.monitor.UnhealthyUntil(r.Loop.Now + failoverTime)
 	r.restart(leader)
 	r.failedOverAt = r.Loop.Now + failoverTime
-	r.monitor.UnhealthyUntil(r.Loop.Now + failoverTime)
+	r.monitor.UnhealthyUntil(max(r.failedOverAt, r.longLeasesEnd))
 }

@@ -84,7 +84,8 @@ func drawProgressPlan(s *random.Stream, seed uint64) progressPlan {
 	case 3:
 		p.hasHotKey = p.settings.KeyOrdered && p.job >= time.Second
 	case 4:
-		random.Pick(s, p.favorBrokenWorker, p.favorStalledWorker)(s)
+		random.Pick(s, p.favorBrokenWorker, p.favorBrokenWorker, p.favorStalledWorker, p.favorStalledWorker,
+			p.favorRecoveringWorker)(s)
 	}
 	return p
 }
@@ -107,7 +108,7 @@ func (p *progressPlan) usePubSub(s *random.Stream) {
 	p.maxBatch = 0
 	p.backlog = min(p.backlog, 30)
 	p.load = random.Pick(s, 10, 30, 100)
-	p.opening = &scaleDownEvent
+	p.opening = random.Pick(s, &scaleDownEvent, &scaleDownEvent, &quietScaleDownEvent)
 }
 
 // favorBusyKeys makes it likely that a worker always holds every key when others join. That needs fewer keys than it
@@ -139,6 +140,19 @@ func (p *progressPlan) favorBrokenWorker(s *random.Stream) {
 	p.load = 100
 	p.badEvery = 0
 	p.opening = &progressEvent{name: "a worker breaks", run: (*progressRun).breakWorker}
+}
+
+// favorRecoveringWorker makes one worker fail a burst of long jobs and then work again, while the others are busy.
+func (p *progressPlan) favorRecoveringWorker(s *random.Stream) {
+	p.favorBrokenWorker(s)
+	p.job = random.Pick(s, 5*time.Second, 45*time.Second, 2*time.Minute)
+	p.failsFast = true
+	p.hasUnequal = false
+	p.maxBatch = 0
+	p.handlers = 8
+	p.backlog = 0
+	p.load = 0
+	p.opening = &progressEvent{name: "a worker breaks briefly", run: (*progressRun).breakWorkerBriefly}
 }
 
 // favorStalledWorker makes one worker slow down with a full prefetch, shortly before the others run out of work.

@@ -45,6 +45,8 @@ type streamMessage struct {
 	generation model.Generation
 	receivedAt time.Duration
 	call       *progress.Call
+	// hasLongLease says that its lease was recorded with the stream's deadline, which a new leader resumes.
+	hasLongLease bool
 }
 
 func (r *progressRun) newSubscriber(cfg progress.MemberConfig, slowdown int) *subscriber {
@@ -89,6 +91,9 @@ func (s *subscriber) pull() {
 		messages := s.messagesOf(result.(*call.PullResult))
 		if hadShownExtension && len(messages) > 0 && failedOverAt == s.run.failedOverAt {
 			s.isKnown = true
+		}
+		for _, m := range messages {
+			m.hasLongLease = !hadShownExtension
 		}
 		if s.isDead {
 			s.settle(messages, func(named call.ExtendLease) call.Client { return nackOf(named, true) })
@@ -135,7 +140,7 @@ func (s *subscriber) receive(messages []*streamMessage) {
 		s.hasStoppedReading = true
 		s.nacks = append(s.nacks, messages...)
 		for _, m := range messages {
-			s.member.Drop(m.truth)
+			s.member.Refuse(m.truth)
 		}
 	default:
 		s.queued = append(s.queued, messages...)
@@ -281,6 +286,11 @@ func (s *subscriber) crash() {
 	s.member.Crash()
 	for _, m := range s.running {
 		m.call.End(progress.Interrupted)
+	}
+	for _, m := range slices.Concat(s.queued, s.running) {
+		if m.hasLongLease {
+			s.run.longLeasesEnd = max(s.run.longLeasesEnd, m.receivedAt+streamDeadline)
+		}
 	}
 	s.awaitStreamDeadline()
 }

@@ -79,6 +79,9 @@ func (m *Monitor) recordEnd(c *Call, outcome Outcome) {
 		case Failed:
 			h.failed = append(h.failed, now)
 		case Interrupted:
+			if c.member.keeps { // it cannot start the call again, so the delivery has failed
+				h.failed = append(h.failed, now)
+			}
 		}
 	}
 }
@@ -114,7 +117,9 @@ func (m *Monitor) hasHung(msg *Message) bool {
 	isLong := func(c *Call) bool {
 		return slices.Contains(c.messages, msg) && m.cfg.Now()-c.began >= m.stuckAfter()-alarmSlack
 	}
-	return m.isRecent(msg.longCallEndedAt) || slices.ContainsFunc(m.calls, isLong)
+	// The last report of a member that has crashed holds until its session ends.
+	mayBeReported := msg.longCallEndedAt != 0 && m.cfg.Now() < m.healthyFrom+alarmSlack
+	return mayBeReported || m.isRecent(msg.longCallEndedAt) || slices.ContainsFunc(m.calls, isLong)
 }
 
 // measuredFor returns how long neither a pause nor a failure of the cluster has interrupted the measurements.

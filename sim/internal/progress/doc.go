@@ -10,8 +10,8 @@
 //   - No handler starts later than MaxPauseDelay after a pause.
 //   - A bad message fails only a few batches, and takes no good message to the dead letters.
 //   - In shared mode, one broken member does not use up the attempts of a message.
-//   - With a circuit breaker, an outage dead-letters at most ten messages, and an open breaker makes at most five
-//     calls a second.
+//   - With a circuit breaker, an outage dead-letters at most ten messages. An open breaker makes at most five calls a
+//     second, and dead-letters only a message for which another one waits.
 //
 // exceptions.go has the cases in which a message may wait longer.
 //

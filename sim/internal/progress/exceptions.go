@@ -16,8 +16,14 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	}
 	// Retries wait for a member that is not failing, if there is one.
 	hasHealthy := slices.ContainsFunc(m.members, func(other *Member) bool { return !other.isFailing() })
-	yieldsRetries := w.isFailing() && hasHealthy
-	if w.isBroken || (msg.failures > 0 && yieldsRetries) {
+	limit := int(m.cfg.Settings.MaxAttempts)
+	isLastAttempt := limit > 0 && msg.failures+msg.refusals+1 >= limit
+	yieldsRetry := w.isFailing() && hasHealthy && (isLastAttempt || !w.streak.hasEnded(m.cfg.Now()))
+	if w.isBroken || (msg.failures > 0 && yieldsRetry) {
+		return false
+	}
+	// One of Google's subscribers that has a call may be stopping, and would nack it.
+	if isLastAttempt && limit > 1 && w.IsForeign && len(w.calls) > 0 {
 		return false
 	}
 	// After a crash, a last attempt goes to a member that holds nothing, and that member gets nothing else meanwhile.
@@ -37,7 +43,44 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 // failingAfter is the number of failed deliveries in a row after which a member is not healthy.
 const failingAfter = 3
 
-func (w *Member) isFailing() bool { return w.failedInARow >= failingAfter }
+func (w *Member) isFailing() bool { return w.streak.failures >= failingAfter }
+
+// failureStreak describes a member's latest deliveries that have failed.
+type failureStreak struct {
+	failures        int
+	firstReceivedAt time.Duration
+	lastFailedAt    time.Duration
+	slowest         time.Duration // from a delivery to its failure
+	// resumedAt is the start of the first call whose message arrived after the last failure; 0: there is none.
+	resumedAt time.Duration
+}
+
+func (s *failureStreak) fail(now time.Duration, msg *Message) {
+	if s.failures == 0 {
+		s.firstReceivedAt = msg.receivedAt
+	}
+	s.failures++
+	s.lastFailedAt = now
+	s.slowest = max(s.slowest, now-msg.receivedAt)
+	s.resumedAt = 0
+}
+
+func (s *failureStreak) succeed(msg *Message) {
+	if msg.receivedAt >= s.firstReceivedAt {
+		*s = failureStreak{}
+	}
+}
+
+func (s *failureStreak) start(now time.Duration, msg *Message) {
+	if s.resumedAt == 0 && msg.receivedAt > s.lastFailedAt+ackDelay {
+		s.resumedAt = now
+	}
+}
+
+// hasEnded reports whether a later call has run for twice as long as any failure took.
+func (s *failureStreak) hasEnded(now time.Duration) bool {
+	return s.resumedAt != 0 && now-s.resumedAt > 2*(s.slowest+ackDelay)
+}
 
 // batchAllowance returns the time for which a batch consumer may hold a message for its next batch.
 func batchAllowance(msg *Message) time.Duration {
@@ -84,8 +127,12 @@ func (m *Monitor) withoutExceptions(startable []*Message) []*Message {
 	})
 }
 
-// minGoodShare is the number of messages of which one must be good, for samples to find it in time.
-const minGoodShare = 50
+// These are the numbers of messages of which one must be good, for samples to find it in time. Good untried messages
+// lie together, behind a burst or between two. Good failed ones are scattered, so evenly spread samples can miss them.
+const (
+	minGoodShareOfUntried = 50
+	minGoodShareOfFailed  = 10
+)
 
 // probePools counts the messages from which an open breaker takes its probes.
 type probePools struct {
@@ -103,7 +150,7 @@ func (p *pool) add(msg *Message) {
 	}
 }
 
-func (p *pool) hasFewGood() bool { return p.good*minGoodShare < p.good+p.bad }
+func (p *pool) hasFewerGoodThanOneIn(n int) bool { return p.good*n < p.good+p.bad }
 
 func probePoolsOf(startable []*Message) (p probePools) {
 	for _, msg := range startable {
@@ -123,7 +170,7 @@ func probePoolsOf(startable []*Message) (p probePools) {
 // samples of the untried ones, and only then samples of the failed ones.
 func (p *probePools) hide(msg *Message) bool {
 	if msg.failures > 0 {
-		return p.untried.bad > 0 || p.failed.hasFewGood()
+		return p.untried.bad > 0 || p.failed.hasFewerGoodThanOneIn(minGoodShareOfFailed)
 	}
-	return p.untried.hasFewGood() && p.newestUntried.IsBad
+	return p.untried.hasFewerGoodThanOneIn(minGoodShareOfUntried) && p.newestUntried.IsBad
 }

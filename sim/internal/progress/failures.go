@@ -76,11 +76,12 @@ func (m *Monitor) checkFailedBatch(c *Call) {
 	}
 	var bad *Message
 	for _, msg := range c.messages {
-		// Each member knows only its own failures.
-		if msg.batchMember != w {
+		// Each member knows only its own failures, and its batches grow again when retries succeed.
+		if msg.batchMember != w || w.retrySucceededAt > msg.lastBatchAt {
 			msg.batchMember = w
 			msg.failedBatches = 0
 		}
+		msg.lastBatchAt = m.cfg.Now()
 		if msg.IsBad && (bad == nil || msg.failedBatches < bad.failedBatches) {
 			bad = msg
 		}
@@ -104,6 +105,8 @@ func (m *Monitor) DeadLetter(msg *Message, cause string) {
 	last := msg.lastFailure
 	switch {
 	case cause == "skipped":
+	case cause == "circuit-breaker" && !m.hasSuccessor(msg):
+		m.cfg.Violate(OutageContained, "the breaker has dead-lettered %v, for which no message waits", msg)
 	case last.outage != 0:
 		m.chargeOutage(msg)
 	case msg.IsBad:
@@ -116,6 +119,12 @@ func (m *Monitor) DeadLetter(msg *Message, cause string) {
 		m.cfg.Violate(GoodSurvives, "%v was dead-lettered after %d failed calls, the last with %d messages", msg,
 			msg.failures, last.messages)
 	}
+}
+
+// hasSuccessor reports whether a later message must follow this one.
+func (m *Monitor) hasSuccessor(msg *Message) bool {
+	later := m.logs[msg.Partition].messages[msg.Offset+1:]
+	return msg.order != nil && slices.ContainsFunc(later, func(other *Message) bool { return other.order == msg.order })
 }
 
 func (m *Monitor) chargeOutage(msg *Message) {

@@ -22,13 +22,13 @@ type MemberConfig struct {
 // Member is a consumer's true state.
 type Member struct {
 	MemberConfig
-	monitor  *Monitor
-	calls    []*Call
-	hasLeft  bool
-	keeps    bool // it has what it has prefetched, and gives none of it back
-	isBroken bool
-	// failedInARow counts the messages that have failed since its last success.
-	failedInARow int
+	monitor          *Monitor
+	calls            []*Call
+	hasLeft          bool
+	keeps            bool // it has what it has prefetched, and gives none of it back
+	isBroken         bool
+	streak           failureStreak
+	retrySucceededAt time.Duration
 
 	longestCall time.Duration
 	accountedAt time.Duration
@@ -87,6 +87,9 @@ func (w *Member) Crash() {
 // Break reports that every call of this member fails from now on.
 func (w *Member) Break() { w.isBroken = true }
 
+// Recover ends Break.
+func (w *Member) Recover() { w.isBroken = false }
+
 // IsBroken reports whether every call of this member fails.
 func (w *Member) IsBroken() bool { return w.isBroken }
 
@@ -112,6 +115,12 @@ func (w *Member) Drop(msg *Message) {
 	}
 }
 
+// Refuse is Drop for a foreign member that has left, and nacks the message.
+func (w *Member) Refuse(msg *Message) {
+	msg.refusals++
+	w.Drop(msg)
+}
+
 // account brings idleTime up to date.
 func (w *Member) account() {
 	now := w.monitor.cfg.Now()
@@ -130,6 +139,7 @@ func (w *Member) Start(messages ...*Message) *Call {
 	w.account()
 	c := &Call{member: w, messages: messages, began: m.cfg.Now()}
 	w.calls = append(w.calls, c)
+	w.streak.start(c.began, messages[0])
 	for _, msg := range messages {
 		msg.running++
 		msg.waited = 0
@@ -166,12 +176,15 @@ func (c *Call) End(outcome Outcome) {
 		switch outcome {
 		case Succeeded:
 			msg.isHandled = true
-			w.failedInARow = 0
+			w.streak.succeed(msg)
+			if msg.failures > 0 {
+				w.retrySucceededAt = now
+			}
 			m.lastAckAt = now + ackDelay
 			w.Drop(msg)
 		case Failed:
 			msg.failures++
-			w.failedInARow++
+			w.streak.fail(now, msg)
 			msg.lastFailure = failure{at: now, messages: len(c.messages), outage: m.outage.current()}
 			w.Drop(msg)
 		case Interrupted:

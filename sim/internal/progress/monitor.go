@@ -116,6 +116,9 @@ type Message struct {
 	// failedBatches counts the calls of several messages that it has failed at batchMember.
 	failedBatches int
 	batchMember   *Member
+	lastBatchAt   time.Duration
+	// refusals counts the nacks of stopping members, which use an attempt without a call.
+	refusals int
 
 	waited time.Duration // beside an idle handler, since it became startable
 }

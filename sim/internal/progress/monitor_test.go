@@ -182,14 +182,14 @@ var monitorCases = []struct {
 	{"a good message is hidden among bad ones", withBreaker, func(f *fixture) {
 		f.join("a")
 		f.good("")
-		for range minGoodShare {
+		for range minGoodShareOfUntried {
 			f.Publish(0, "", true)
 		}
 		f.pass(60)
 	}, ""},
 	{"a good message has failed among bad ones", withBreaker, func(f *fixture) {
 		w := f.Join(MemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
-		for range minGoodShare {
+		for range minGoodShareOfFailed {
 			f.failBatch(w)
 			w.Start(f.Publish(0, "", true)).End(Failed)
 		}
@@ -198,7 +198,7 @@ var monitorCases = []struct {
 	{"it is one of very few", withBreaker, func(f *fixture) {
 		w := f.Join(MemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
 		f.failBatch(w)
-		for range minGoodShare {
+		for range minGoodShareOfFailed {
 			w.Start(f.Publish(0, "", true)).End(Failed)
 		}
 		f.pass(120)

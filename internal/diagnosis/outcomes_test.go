@@ -38,6 +38,18 @@ func (s *sample) runsNightly(waited time.Duration) {
 	s.Description.Members, s.Description.Health.UnattendedFor = nil, waited
 }
 
+// hasBadJob makes the only waiting message of a job queue fail for two hours, with attempts left.
+func (s *sample) hasBadJob() {
+	settings := &s.Subscription.Settings
+	settings.Mode = model.ModeShared
+	settings.MaxAttempts = 15
+	settings.DeadLetterTopic = "dead"
+	s.fails(9, 2*time.Hour, "")
+	s.waited(2 * time.Hour)
+	s.p.Lag = 1
+	s.p.Progress = call.PartitionProgress{StoppedFor: 2 * time.Hour, RetriedFor: 2 * time.Hour}
+}
+
 // None of these knows a message that is the cause.
 func TestOutcomes(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -79,6 +91,12 @@ func TestOutcomes(t *testing.T) {
 			Hung, true, "a batch of 8 messages with offset 2 in partition 3"},
 		"a message fails where nothing else is tried": {func(s *sample) { s.fails(9, time.Hour, "") }, Stuck, true,
 			"It is not known whether"},
+		"a bad job has attempts left": {(*sample).hasBadJob, Retrying, false, "attempt 9"},
+		"no other job succeeds":       {func(s *sample) { s.hasBadJob(); s.stops(2 * time.Hour) }, Stuck, true, "attempt 9"},
+		"a bad job blocks its key": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.KeyOrdered = true }, Stuck,
+			true, "A key of partition 3"},
+		"a bad job has no attempt limit": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.MaxAttempts = 0 },
+			Stuck, true, "attempt 9"},
 		"a lease keeps ending": {func(s *sample) {
 			s.fails(9, time.Hour, "")
 			s.p.Health.Failed.Cause, s.p.Progress.FailsAlone = "timed-out", true

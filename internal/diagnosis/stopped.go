@@ -78,10 +78,22 @@ func (s *subject) excessiveStandstill(p *call.SubscriptionPartition) time.Durati
 func (s *subject) failingFor(p *call.SubscriptionPartition) time.Duration {
 	failed := &p.Health.Failed
 	hangsNow := s.heldFor(p) >= s.stuckAfter && s.oldestCall(p).First.Offset == failed.Offset
-	if failed.Attempts < call.Repeated || hangsNow || s.isAbandoned() {
+	if failed.Attempts < call.Repeated || hangsNow || s.isAbandoned() || s.retriesAsPlanned(p) {
 		return 0
 	}
 	return failed.For
+}
+
+// retriesAsPlanned reports whether a partition's failing message needs nobody's help: it holds up no other one, others
+// succeed, and it will become a dead letter. Its backoff may take hours, and dead letters have their own alert.
+func (s *subject) retriesAsPlanned(p *call.SubscriptionPartition) bool {
+	failed := &p.Health.Failed
+	isUnordered := s.isShared() && !s.settings.KeyOrdered
+	hasAttemptsLeft := s.settings.DeadLetterTopic != "" && failed.Attempts < s.settings.MaxAttempts
+	if !isUnordered || !hasAttemptsLeft || failed.Cause != "nacked" {
+		return false
+	}
+	return p.Progress.FailsAlone || s.nothingAdvancedFor < min(failed.For/2, s.stuckAfter)
 }
 
 // heldFor returns how long a partition's oldest call has been running.
@@ -97,6 +109,12 @@ func (s *subject) standstill(p *call.SubscriptionPartition) (lasted, allowed tim
 		return unpulledFor, AlarmAfter
 	}
 	longest := max(MaxExcuse, 2*s.stuckAfter)
+	if s.retriesAsPlanned(p) {
+		if backlogOf(p) == 1 {
+			return 0, longest
+		}
+		return s.stoppedFor(p), longest
+	}
 	if p.Progress.RetriedFor >= longest {
 		return p.Progress.RetriedFor, longest // other messages succeed
 	}

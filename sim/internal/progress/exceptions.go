@@ -47,7 +47,7 @@ func (w *Member) isFailing() bool { return w.streak.failures >= failingAfter }
 
 // failureStreak describes a member's latest deliveries that have failed.
 type failureStreak struct {
-	failures        int
+	failures, calls int
 	firstReceivedAt time.Duration
 	lastFailedAt    time.Duration
 	slowest         time.Duration // from a delivery to its failure

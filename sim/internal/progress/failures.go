@@ -9,6 +9,8 @@ import (
 const (
 	maxOutageLetters   = 10
 	maxProbesPerSecond = 5
+	// rememberedBatches is how many failed batches a consumer shrinks even without an attempt.
+	rememberedBatches = 8
 	// ackDelay is longer than a client collects acks.
 	ackDelay = 200 * time.Millisecond
 	// probeWindow is the time over which the rate of probes is measured.
@@ -68,10 +70,15 @@ func (m *Monitor) checkProbeRate(c *Call) {
 	}
 }
 
-// checkFailedBatch charges a failed call of several messages to the bad one that has failed the fewest.
+// checkFailedBatch charges a failed call with a good message to the bad one that has failed the fewest.
 func (m *Monitor) checkFailedBatch(c *Call) {
 	w := c.member
-	if len(c.messages) == 1 || m.outage.isOn || !m.batchesShrink() {
+	hasGood := slices.ContainsFunc(c.messages, func(msg *Message) bool { return !msg.IsBad })
+	if !hasGood || m.outage.isOn || !m.batchesShrink() {
+		return
+	}
+	// A batch shrinks with each attempt, and a breaker that is about to open counts none.
+	if m.hasBreaker() && w.streak.calls > rememberedBatches {
 		return
 	}
 	var bad *Message

@@ -29,6 +29,7 @@ type Member struct {
 	isBroken         bool
 	streak           failureStreak
 	retrySucceededAt time.Duration
+	exitedAt         time.Duration
 
 	longestCall time.Duration
 	accountedAt time.Duration
@@ -73,7 +74,10 @@ func (w *Member) Leave() {
 }
 
 // Exit reports that a foreign member which has left has closed its connection.
-func (w *Member) Exit() { w.keeps = false }
+func (w *Member) Exit() {
+	w.keeps = false
+	w.exitedAt = w.monitor.cfg.Now()
+}
 
 // Crash is Leave without a word to the cluster, which then waits for the session to end.
 func (w *Member) Crash() {
@@ -193,6 +197,7 @@ func (c *Call) End(outcome Outcome) {
 	m.longestCall = max(m.longestCall, w.longestCall)
 	if outcome == Failed {
 		m.failedCalls++
+		w.streak.calls++
 		m.hasOtherTrouble = m.hasOtherTrouble || !w.isBroken
 		m.checkFailedBatch(c)
 	}

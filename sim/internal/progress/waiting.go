@@ -9,6 +9,9 @@ import (
 // member may get them all.
 const minAge = 3 * time.Second
 
+// unreadLease is how long the messages of a foreign member stay leased after it has exited.
+const unreadLease = 10 * time.Second
+
 // Check looks for work that waits beside an idle handler.
 func (m *Monitor) Check() {
 	now := m.cfg.Now()
@@ -107,7 +110,9 @@ func (m *Monitor) checkMember(w *Member, waiting []*Message) {
 	var example *Message
 	for _, msg := range waiting {
 		isOld := now-msg.publishedAt >= minAge
-		if isOld && m.mayTake(w, msg) && (example == nil || batchAllowance(msg) < batchAllowance(example)) {
+		// Each such message may wait that long, so members that exit one after another would add up.
+		awaitsExpiry := msg.holder != nil && msg.holder.exitedAt != 0 && now-msg.holder.exitedAt < unreadLease
+		if isOld && !awaitsExpiry && m.mayTake(w, msg) && (example == nil || batchAllowance(msg) < batchAllowance(example)) {
 			example = msg
 		}
 	}

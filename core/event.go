@@ -44,6 +44,9 @@ type (
 	// Stopping says that the node is about to stop: it hands over what it leads. The host
 	// waits for Shard.HandedOver, HandOverTime at most.
 	Stopping struct{}
+	// KeysReleased says that the node's share consumers hold no more records of some partitions that other nodes lead.
+	// Kafka's clients may now be sent to those.
+	KeysReleased struct{ Leaders []call.PartitionLeader }
 	// DiskSpace reports free bytes, as measured after the previous report was handled, and
 	// the bytes that wait to be written to segments.
 	DiskSpace struct{ Free, Queued uint64 }
@@ -94,6 +97,7 @@ func (JournalDone) event()    {}
 func (SegmentDone) event()    {}
 func (CheckpointDone) event() {}
 func (Stopping) event()       {}
+func (KeysReleased) event()   {}
 func (DiskSpace) event()      {}
 func (SegmentsBehind) event() {}
 func (ReadDone) event()       {}

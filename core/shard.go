@@ -222,6 +222,8 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.behind, s.onlyBulkBehind = ev.Behind, ev.OnlyBulk
 	case Stopping:
 		s.stop()
+	case KeysReleased:
+		s.kafkaLeaders.HandOver(ev.Leaders)
 	case DiskSpace:
 		s.diskSpace(ev)
 	case Claimed:

@@ -94,6 +94,7 @@ type PartitionRouting struct {
 	// Adding and Removing are the nodes that gain and lose a replica in a change under way. Each may be empty.
 	Adding, Removing model.NodeID
 	KafkaLeader      model.KafkaLeader
+	Group            model.GroupID
 }
 
 // LocatePartitions is Locate for partitions of any topics.

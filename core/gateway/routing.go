@@ -104,6 +104,7 @@ func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
 	out := call.TopicRouting{Name: t.Name, ID: t.ID, Partitions: make([]call.PartitionRouting, len(t.Partitions))}
 	for i, id := range t.Partitions {
 		p := &out.Partitions[i]
+		p.Group = id
 		if p.Leader, _ = g.h.Leader(id); p.Leader == "" {
 			p.Leader = g.leaders[id]
 		}

@@ -8,8 +8,13 @@
 // A late proposal of a deposed leader is harmless, because the current one sees it in the catalog and corrects it.
 // The record only directs clients. Any node serves any partition, so no guarantee about data depends on it.
 //
+// Share consumers drop their acknowledgements for a former leader, and with key order the keys of those records then
+// wait until the locks expire. On a topic with such a subscription, a recorded broker that still works therefore
+// proposes its successor itself, once its consumers hold no records. The raft leader waits up to HandoverWait for that.
+//
 // The caller's duties:
 //   - Call Recorder.GroupChanged when a partition changes in the catalog, or the node begins to lead it.
 //   - Call Recorder.Changed when the brokers change, or anything may have.
+//   - Call Recorder.HandOver when the node's share consumers have finished with partitions that others lead.
 //   - Call Recorder.Tick at Recorder.Next.
 package kafkaleader

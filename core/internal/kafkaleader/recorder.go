@@ -18,9 +18,13 @@ const (
 	// elections of a large cluster need that time.
 	minPause, maxPause = 100 * time.Millisecond, time.Second
 	pausePerGroup      = 250 * time.Microsecond
-	// watchInterval is how often a node without a Kafka listener checks the brokers that it has named.
+	// watchInterval is how often a node checks the other brokers that are recorded for its partitions.
 	watchInterval = 250 * time.Millisecond
 )
+
+// HandoverWait outlasts the time that a listener takes to notice another leader and to wait for its share consumers.
+// A broker without such consumers forwards its requests for that long.
+const HandoverWait = 20 * time.Second
 
 // Host is the node.
 type Host interface {
@@ -46,6 +50,8 @@ type Recorder struct {
 	// The next comparison covers all led groups, or else the changed ones.
 	all     bool
 	changed map[model.GroupID]bool
+	// awaited has the time since which a record is out of date, for the groups that wait for a handover.
+	awaited map[model.GroupID]model.Mono
 }
 
 // NewRecorder returns a recorder that waits for a change.
@@ -110,7 +116,11 @@ func (r *Recorder) Tick() {
 	} else if brokers := r.responsiveBrokers(catalog); len(brokers) > 0 {
 		changes = outdated(catalog, groups, func(g *model.Group) model.NodeID { return delegate(g, brokers) })
 	}
+	changes = r.withoutAwaited(catalog, changes)
 	if len(changes) == 0 {
+		if len(r.awaited) > 0 { // no election follows if the recorded broker fails now
+			r.due = r.host.Now().Add(watchInterval)
+		}
 		r.watchDelegates(catalog)
 		return
 	}
@@ -139,6 +149,61 @@ func outdated(catalog model.Catalog, groups []model.GroupID,
 		}
 	}
 	return changes
+}
+
+// withoutAwaited leaves the changes that a recorded broker may still make itself to the next comparison.
+func (r *Recorder) withoutAwaited(catalog model.Catalog, changes []call.PartitionLeader) (due []call.PartitionLeader) {
+	now := r.host.Now()
+	earlier := r.awaited
+	r.awaited = map[model.GroupID]model.Mono{}
+	for _, change := range changes {
+		if !r.expectsHandover(catalog, change.Group) {
+			due = append(due, change)
+			continue
+		}
+		since, wasAwaited := earlier[change.Group]
+		if !wasAwaited {
+			since = now
+		}
+		r.awaited[change.Group] = since
+		r.changed[change.Group] = true
+		if now.Sub(since) >= HandoverWait {
+			due = append(due, change)
+		}
+	}
+	return due
+}
+
+// expectsHandover reports whether a visible partition's recorded broker works, and may have records with key order out.
+func (r *Recorder) expectsHandover(catalog model.Catalog, id model.GroupID) bool {
+	g, _ := catalog.Group(id)
+	recorded := g.KafkaLeader.Node
+	if !model.IsBroker(catalog, recorded) || !r.host.Responds(recorded) {
+		return false
+	}
+	t, _ := catalog.TopicByID(g.Topic)
+	hasKeyOrder := func(s *model.Subscription) bool { return s.Settings.KeyOrdered }
+	return slices.ContainsFunc(model.SubscriptionsOf(catalog, t), hasKeyOrder)
+}
+
+// HandOver proposes successors for the partitions whose record is this node. The caller repeats it after a failure.
+func (r *Recorder) HandOver(successors []call.PartitionLeader) {
+	catalog := r.host.Catalog()
+	if catalog == nil {
+		return
+	}
+	var changes []call.PartitionLeader
+	for _, successor := range successors {
+		g, exists := catalog.Group(successor.Group)
+		isRecorded := exists && g.KafkaLeader.Node == r.host.Self()
+		// The leadership may have moved again while the consumers finished.
+		if isRecorded && !r.host.Leads(successor.Group) && r.host.Responds(successor.Node) {
+			changes = append(changes, successor)
+		}
+	}
+	if len(changes) > 0 {
+		r.host.Propose(&call.SetKafkaLeaders{Leaders: changes}, func() {})
+	}
 }
 
 // watchDelegates keeps the timer of a node without a listener running, because no election follows the failure of a

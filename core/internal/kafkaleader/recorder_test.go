@@ -15,6 +15,7 @@ type node struct {
 	fakeCatalog
 	now       model.Mono
 	down      model.NodeID
+	isDeposed bool
 	proposals []call.PartitionLeader
 	done      func()
 }
@@ -24,6 +25,8 @@ type fakeCatalog struct {
 	version compat.Version
 	brokers []model.Broker
 	leader  model.NodeID
+
+	keyOrdered bool // the setting of each topic's subscription
 }
 
 const visibleGroup, hiddenGroup model.GroupID = 1000, 1001
@@ -45,10 +48,14 @@ func (c *fakeCatalog) TopicByID(id model.TopicID) (*model.Topic, bool) {
 	return &model.Topic{Name: "t"}, true
 }
 
+func (c *fakeCatalog) SubscriptionsOf(*model.Topic) []*model.Subscription {
+	return []*model.Subscription{{Settings: model.SubscriptionSettings{KeyOrdered: c.keyOrdered}}}
+}
+
 func (n *node) Now() model.Mono               { return n.now }
 func (n *node) Self() model.NodeID            { return "n1" }
 func (n *node) Catalog() model.Catalog        { return &n.fakeCatalog }
-func (n *node) Leads(model.GroupID) bool      { return true }
+func (n *node) Leads(model.GroupID) bool      { return !n.isDeposed }
 func (n *node) Responds(id model.NodeID) bool { return id != n.down }
 
 func (n *node) LedGroups() iter.Seq[model.GroupID] {
@@ -119,6 +126,46 @@ func TestALeaderWithoutAListenerKeepsAWorkingBroker(t *testing.T) {
 	n.expect(t, r, "n2")
 	n.leader, n.down = "n2", ""
 	n.expect(t, r, "")
+}
+
+func TestALeaderWaitsForTheHandoverOfAPartitionWithKeyOrder(t *testing.T) {
+	n, r := start(compat.V5, "n1", "n2")
+	n.keyOrdered = true
+	n.leader = "n2"
+	for end := r.Next().Add(HandoverWait); r.Next() < end; {
+		n.expect(t, r, "")
+	}
+	n.expect(t, r, "n1")
+	n.leader = "n1"
+	n.expect(t, r, "")
+
+	n.leader = "n2" // the wait begins again, and ends with the broker
+	r.GroupChanged(visibleGroup)
+	n.expect(t, r, "")
+	n.down = "n2"
+	n.expect(t, r, "n1")
+}
+
+func TestOnlyTheRecordedBrokerHandsOver(t *testing.T) {
+	cases := map[string]struct {
+		recorded, down   model.NodeID
+		isDeposed, wants bool
+	}{
+		"it is recorded":        {recorded: "n1", isDeposed: true, wants: true},
+		"another is recorded":   {recorded: "n3", isDeposed: true},
+		"it leads again":        {recorded: "n1"},
+		"the successor is down": {recorded: "n1", down: "n2", isDeposed: true},
+	}
+	for name, c := range cases {
+		n, r := start(compat.V5, "n1", "n2", "n3")
+		n.leader = c.recorded
+		n.down = c.down
+		n.isDeposed = c.isDeposed
+		r.HandOver([]call.PartitionLeader{{Group: visibleGroup, Node: "n2"}})
+		if (len(n.proposals) > 0) != c.wants {
+			t.Errorf("%s: got the proposal %v", name, n.proposals)
+		}
+	}
 }
 
 func TestNothingIsRecordedWithoutVersion5OrBrokers(t *testing.T) {

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -129,13 +130,17 @@ func (c *kafkaRouter) wrongLeader(lost *world.Node) string {
 			working[b.ID] = b.Node
 		}
 	}
+	// With key order, a broker that works stays until it hands the partition over, or for longer than this check lasts.
+	hasKeyOrder := func(s *model.Subscription) bool { return s.Settings.KeyOrdered }
+	awaitsHandover := slices.ContainsFunc(model.SubscriptionsOf(catalog, t), hasKeyOrder)
 	for i, group := range t.Partitions {
 		leader := w.LeaderOf(group)
 		if leader == nil || leader == lost || len(working) == 0 {
 			continue
 		}
 		used, works := working[c.leaders[i].broker]
-		if !works || (model.IsBroker(catalog, leader.ID) && used != leader.ID) {
+		mustBeLeader := model.IsBroker(catalog, leader.ID) && !awaitsHandover
+		if !works || (mustBeLeader && used != leader.ID) {
 			return fmt.Sprintf("%s leads partition %d, but the client has %+v", leader.ID, i, c.leaders[i])
 		}
 	}

@@ -53,7 +53,8 @@ type Server struct {
 	accepting  context.Context // ends with Drain
 	drain      context.CancelFunc
 	registered chan struct{} // closed once the catalog has this node's address
-	keyService atomic.Int32  // whom it gives records with key order; see ReleaseKeys
+	stop       keyRelease    // of all partitions
+	handovers  handovers
 
 	transcoders chan struct{} // limits the batches that are decompressed at a time
 	referrals   atomic.Uint64 // see otherBroker

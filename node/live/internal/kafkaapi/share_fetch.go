@@ -226,13 +226,23 @@ func (f *shareFetcher) collect(sources []shareSource) {
 func (f *shareFetcher) newPull(s shareSource, wait time.Duration) (pull *call.Pull) {
 	maxBytes := f.server.node.Control.ReadLimit(f.ctx, uint32(f.bytesLeft))
 	f.session.Use(s.id, func(c *sharegroup.Consumer) {
-		if !f.server.mayAcquire(c) {
+		partitions := f.server.acquirable(c, s.id, s.partitions)
+		if len(partitions) < len(s.partitions) { // the next fetch may be able to name another leader
+			f.waitAtMost(sharePause)
+		}
+		if len(partitions) == 0 {
 			return
 		}
-		pull = c.Pull(s.partitions, uint32(f.recordsLeft), max(1, maxBytes), wait)
+		pull = c.Pull(partitions, uint32(f.recordsLeft), max(1, maxBytes), wait)
 		pull.Client = f.clientInfo()
 	})
 	return pull
+}
+
+func (f *shareFetcher) waitAtMost(d time.Duration) {
+	if time.Until(f.deadline) > d {
+		f.deadline = time.Now().Add(d)
+	}
 }
 
 // watch waits until one of the sources may have records, and reports whether that is worth a pull at once.
@@ -270,7 +280,7 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 		return true
 	}
 	pull := f.newPull(s, wait)
-	if pull == nil { // the session was closed, or the node is stopping; the client must not ask again at once
+	if pull == nil { // the session was closed, or the node is releasing its keys; the client must not ask again at once
 		return true
 	}
 	var result *call.PullResult
@@ -301,9 +311,13 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 func (f *shareFetcher) acquire(s shareSource, pull *call.Pull, result *call.PullResult) *model.Error {
 	acquired := sharegroup.ByPartition(result)
 	records, err := f.encode(s, result, acquired)
+	partitions := make([]model.Partition, len(acquired))
+	for i := range acquired {
+		partitions[i] = acquired[i].Partition
+	}
 	isAcquired := false
 	f.session.Use(s.id, func(c *sharegroup.Consumer) {
-		isAcquired = err == nil && f.server.mayAcquire(c)
+		isAcquired = err == nil && len(f.server.acquirable(c, s.id, partitions)) == len(partitions)
 		if isAcquired {
 			c.Acquire(result, f.server.monotonic())
 		}

@@ -1,15 +1,19 @@
 package kafkaapi_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 )
 
 func TestASlowShareConsumerLeavesOtherPartitionsToOthers(t *testing.T) {
@@ -45,4 +49,60 @@ func TestAShareFetchWithKeyOrderNamesAnotherLeader(t *testing.T) {
 			return kafka.Code(p.ErrorCode) == kafka.NotLeaderOrFollower && isNamed && hasAddress
 		})
 	})
+}
+
+// leaderOf returns the node that metadata names for a topic's first partition.
+func (c *cluster) leaderOf(topic string) model.NodeID {
+	resp := c.metadata(topic)
+	for _, b := range resp.Brokers {
+		for node, address := range c.addresses {
+			if b.NodeID == resp.Topics[0].Partitions[0].Leader && address == fmt.Sprintf("%s:%d", b.Host, b.Port) {
+				return node
+			}
+		}
+	}
+	return ""
+}
+
+func TestAKafkaLeaderStaysWhileItsShareConsumersHoldKeys(t *testing.T) {
+	c := start(t, 3)
+	must(c.native.CreateSubscription(t.Context(), &tapedeckv1.CreateSubscriptionRequest{Topic: "t", Name: "g",
+		Mode: tapedeckv1.Mode_MODE_SHARED, KeyOrdered: true}))
+	must(c.native.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "plain", Partitions: 1, Replicas: 3}))
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a")), 0, 0)
+	former := c.leaderOf("t")
+	holder, other := c.shareMember("holder", 0), c.shareMember("other", 0)
+	holder.conn = c.dial(former)
+	other.conn = c.dial(former)
+	equal(t, "the record", holder.acquire(longWait), "a#1")
+
+	next := model.NodeID("n1")
+	if former == next {
+		next = "n2"
+	}
+	transfer := func(topic string, to model.NodeID) {
+		eventually(t, "a transfer ends", func() bool {
+			err := c.native.TransferLeader(t.Context(),
+				&tapedeckv1.TransferLeaderRequest{Topic: topic, ToNode: string(to)})
+			got := must(c.native.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: topic}))
+			return err == nil && got.GetPartitions()[0].GetLeader() == string(to)
+		})
+	}
+	transfer("plain", former)
+	eventually(t, "both topics have the same leader", func() bool { return c.leaderOf("plain") == former })
+	transfer("t", next)
+	equal(t, "a fetch that notices the transfer", other.acquire(0), "")
+	// The node records all its partitions together, so this one shows that it has left out the first.
+	transfer("plain", next)
+	eventually(t, "the topic without key order has moved", func() bool { return c.leaderOf("plain") == next })
+	equal(t, "the leader while the record is out", c.leaderOf("t"), former)
+
+	equal(t, "the accept", holder.acknowledge(0, accept), 0)
+	accepted := time.Now()
+	eventually(t, "the former leader redirects", func() bool {
+		resp := call[*kmsg.ShareFetchResponse](other.conn, other.request(10))
+		return kafka.Code(resp.Topics[0].Partitions[0].ErrorCode) == kafka.NotLeaderOrFollower
+	})
+	equal(t, "the leader after the accept", c.leaderOf("t"), next)
+	equal(t, "it was handed over before the new leader's limit", time.Since(accepted) < kafkaapi.MaxKeyWait, true)
 }

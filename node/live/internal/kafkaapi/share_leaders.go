@@ -14,8 +14,9 @@ import (
 )
 
 // Any node can serve a share fetch, so a client would keep a partition's former leader until it next reads the
-// metadata. franz-go and librdkafka then drop the acknowledgements of the records that they hold, whose keys wait until
-// the locks expire. With key order, a node therefore names the new leader, in a fetch that holds none of its records.
+// metadata, and then drop the acknowledgements of the records that it holds. With key order, a node therefore looks for
+// partitions that have moved. It hands over those whose record it still is (share_release.go), and names the new leader
+// of the others, in a fetch that holds none of their records.
 
 const (
 	leaderCheckInterval = time.Second
@@ -33,21 +34,23 @@ type partitionLeader struct {
 
 // withoutMoved removes the partitions with key order that another node leads.
 func (f *shareFetcher) withoutMoved(sources []shareSource) []shareSource {
+	now := f.server.monotonic()
+	isDue := now >= model.Mono(f.session.NextLeaderCheck.Load())
 	var ids []model.TopicID
 	for _, s := range sources {
 		if s.isKeyOrdered {
 			ids = append(ids, s.topic.id)
+			isDue = isDue || f.server.handovers.hasProposed(s.id, s.partitions)
 		}
 	}
-	now := f.server.monotonic()
-	if len(ids) == 0 || now < model.Mono(f.session.NextLeaderCheck.Load()) {
+	if len(ids) == 0 || !isDue {
 		return sources
 	}
 	ctx, cancel := context.WithTimeout(f.ctx, leaderCheckTimeout)
 	defer cancel()
 	routing, err := submit[*call.GetRoutingResult](ctx, f.request, &call.GetRouting{TopicIDs: ids}, 0)
 	hasMoved := false
-	if err == nil && routing.Current {
+	if err == nil {
 		hasMoved = f.removeMoved(sources, routing)
 	}
 	if !hasMoved { // otherwise the next fetch must not take more of those partitions either
@@ -67,8 +70,16 @@ func (f *shareFetcher) removeMoved(sources []shareSource, routing *call.GetRouti
 	}
 	for i := range sources {
 		s := &sources[i]
+		t := topics[s.topic.id]
+		if t == nil {
+			continue
+		}
+		f.server.updateHandovers(s.id, t, routing, b)
+		if !routing.Current {
+			continue
+		}
 		s.partitions = slices.DeleteFunc(slices.Clone(s.partitions), func(p model.Partition) bool {
-			leader, isElsewhere := otherLeader(b, routing.Self, topics[s.topic.id], p)
+			leader, isElsewhere := otherLeader(b, routing.Self, t, p)
 			if isElsewhere {
 				hasMoved = true
 				f.redirect(s.id, p, leader)
@@ -79,9 +90,9 @@ func (f *shareFetcher) removeMoved(sources []shareSource, routing *call.GetRouti
 	return hasMoved
 }
 
-// otherLeader returns the recorded leader of a partition, if that is another node that works. t may be nil.
+// otherLeader returns the recorded leader of a partition, if that is another node that works.
 func otherLeader(b *kafka.Brokers, self model.NodeID, t *call.TopicRouting, p model.Partition) (partitionLeader, bool) {
-	if t == nil || int(p) >= len(t.Partitions) {
+	if int(p) >= len(t.Partitions) {
 		return partitionLeader{}, false
 	}
 	id, epoch := b.Leader(t, int(p))
@@ -93,11 +104,12 @@ func otherLeader(b *kafka.Brokers, self model.NodeID, t *call.TopicRouting, p mo
 // redirect names a partition's leader, unless the client has yet to acknowledge records of it here.
 func (f *shareFetcher) redirect(topic uuid, p model.Partition, leader partitionLeader) {
 	isInUse := false
-	f.session.Use(topic, func(c *sharegroup.Consumer) { isInUse = c.IsWorkingOn(p, f.server.monotonic()) })
+	partitions := []model.Partition{p}
+	f.session.Use(topic, func(c *sharegroup.Consumer) { isInUse = c.HoldsKeysOf(partitions, f.server.monotonic()) })
 	if isInUse {
 		return
 	}
-	f.failSource(shareSource{id: topic, partitions: []model.Partition{p}}, errLeaderMoved)
+	f.failSource(shareSource{id: topic, partitions: partitions}, errLeaderMoved)
 	if f.topics.has(topic, p) {
 		f.topics.topic(topic).partition(p).leader = &leader
 		f.deadline = time.Now()

@@ -88,11 +88,11 @@ func (s *Session) reopen() {
 	}
 }
 
-func (s *Session) hasConsumer(matches func(*sharegroup.Consumer) bool) bool {
+func (s *Session) hasConsumer(matches func(TopicID, *sharegroup.Consumer) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.topics {
-		if matches(t.consumer) {
+		if matches(t.ID, t.consumer) {
 			return true
 		}
 	}

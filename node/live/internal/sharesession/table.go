@@ -49,7 +49,7 @@ func (t *Table) Len() int {
 }
 
 // HasConsumer reports whether a consumer of any session matches.
-func (t *Table) HasConsumer(matches func(*sharegroup.Consumer) bool) bool {
+func (t *Table) HasConsumer(matches func(TopicID, *sharegroup.Consumer) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range t.sessions {

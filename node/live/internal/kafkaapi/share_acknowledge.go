@@ -143,9 +143,7 @@ func (r *request) acknowledgeTopic(ctx context.Context, session *sharesession.Se
 		return 0
 	}
 	results, failures := make([]call.ClientResult, len(pending.Calls)), make([]*model.Error, len(pending.Calls))
-	parallel(len(pending.Calls), func(i int) {
-		results[i], failures[i] = submit[call.ClientResult](ctx, r, pending.Calls[i], 0)
-	})
+	parallel(len(pending.Calls), func(i int) { results[i], failures[i] = r.settle(ctx, pending.Calls[i]) })
 	for i := range results {
 		pending.Record(i, results[i], failures[i])
 	}
@@ -154,6 +152,19 @@ func (r *request) acknowledgeTopic(ctx context.Context, session *sharesession.Se
 		t.byNumber[acks.Partition].ackErr = pending.Err(acks.Partition)
 	}
 	return lock
+}
+
+// settle makes a call that ends or renews locks. It repeats a throttled one until ctx ends, even if the client has left
+// or the node drains. A coordinator throttles while it transfers its leadership, and Java and librdkafka
+// do not repeat the acknowledgements that have failed then.
+func (r *request) settle(ctx context.Context, c call.Client) (call.ClientResult, *model.Error) {
+	for {
+		result, err := submit[call.ClientResult](ctx, r, c, 0)
+		isThrottled := err != nil && err.Reason == model.ReasonThrottled
+		if !isThrottled || !sleep(ctx, max(err.RetryAfter, minRetryPause)) {
+			return result, err
+		}
+	}
 }
 
 // unheldError returns the error for records of a topic that the session does not know.

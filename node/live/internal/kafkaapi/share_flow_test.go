@@ -4,15 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	core "github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 )
 
@@ -105,4 +108,27 @@ func TestAKafkaLeaderStaysWhileItsShareConsumersHoldKeys(t *testing.T) {
 	})
 	equal(t, "the leader after the accept", c.leaderOf("t"), next)
 	equal(t, "it was handed over before the new leader's limit", time.Since(accepted) < kafkaapi.MaxKeyWait, true)
+}
+
+func TestAThrottledCoordinatorLosesNoAcknowledgement(t *testing.T) {
+	var calls atomic.Int64
+	c := start(t, 1, func(cfg *live.Config) {
+		cfg.Intercept = func(req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			switch req.(type) {
+			case *core.Ack, *core.Nack:
+				if calls.Add(1)%2 == 1 {
+					return nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, 0, "it is transferring")
+				}
+			}
+			return handle()
+		}
+	})
+	equal(t, "the configuration", c.configureGroup("share.auto.offset.reset", "earliest",
+		"share.record.lock.duration.ms", "600000"), 0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a", "b")), 0, 0)
+	first := c.shareMember("first", 0)
+	equal(t, "the records", first.acquire(longWait), "a#1 b#1")
+	equal(t, "the accept", first.acknowledge(0, accept), 0)
+	_ = first.Close()
+	equal(t, "the record of the closed consumer", c.shareMember("second", 0).acquire(longWait), "b#2")
 }

@@ -60,9 +60,9 @@ func (r *request) closeShareSession(s *sharesession.Session, end sharegroup.End)
 
 // cleanUp makes a call even if the client has left.
 func (r *request) cleanUp(c call.Client) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), shareCallTimeout)
+	ctx, cancel := context.WithTimeout(r.sessionContext(), shareCallTimeout)
 	defer cancel()
-	_, _ = r.server.node.Call(ctx, c, 0)
+	_, _ = r.settle(ctx, c)
 }
 
 // endShareSessions follows the last request of a connection.

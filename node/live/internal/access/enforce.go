@@ -90,7 +90,8 @@ func (g *Guard) Ask(ctx context.Context, c call.Client, wait time.Duration) (cal
 	}
 	guarded := &call.Authenticated{Caller: s.Caller, Call: c, Now: WallNow(), MaxLag: g.auth.maxLag}
 	result, err := g.engine.Submit(ctx, guarded, wait)
-	if wait > 0 && s.withdrawn() {
+	mayHaveWaited := wait > 0 || call.PropertiesOf(c).Wait() > 0
+	if mayHaveWaited && s.withdrawn() {
 		result, err = nil, auth.InvalidToken()
 	}
 	if err != nil || call.PropertiesOf(c).Audited() {

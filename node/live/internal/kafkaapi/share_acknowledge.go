@@ -102,8 +102,8 @@ func (r *request) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg
 	}
 }
 
-// sessionContext is for acknowledgements. A client that closes right after it has sent them, or a node that drains,
-// must not turn finished records into released ones.
+// sessionContext is for the calls that begin or end locks. A client that closes right after it has sent its
+// acknowledgements, or a node that drains, must not turn finished records into released ones.
 func (r *request) sessionContext() context.Context { return context.WithoutCancel(r.ctx) }
 
 // acknowledge sets the ackErr of each partition. It returns the shortest lock duration of the topics, or 0.

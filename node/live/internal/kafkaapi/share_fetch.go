@@ -29,6 +29,8 @@ const (
 	maxWaitAfterAcks = 10 * time.Millisecond
 	// minPullWait is for a fetch whose wait has run out. A pull without any wait can queue for much longer.
 	minPullWait = time.Millisecond
+	// maxPullWait bounds one pull, which outlasts its client and delays a stop. It is the clients' default wait.
+	maxPullWait = 500 * time.Millisecond
 	// maxShareWatches bounds the topics that one fetch waits for at a time. It polls the others.
 	maxShareWatches = maxParallel
 	// maxUnnamedErrors bounds a response's errors for partitions that are only in the session, and not in the request.
@@ -205,10 +207,10 @@ func (f *shareFetcher) failSource(s shareSource, err *kafka.Error) {
 // collect acquires records until it has some, or the wait is over. Only a fetch of one topic waits in its pull, because
 // the pulls of several could each acquire a whole response.
 func (f *shareFetcher) collect(sources []shareSource) {
-	for len(sources) > 0 {
+	for len(sources) > 0 && f.ctx.Err() == nil {
 		began, wait := time.Now(), time.Duration(0)
 		if len(sources) == 1 && f.mayWait {
-			wait = max(minPullWait, time.Until(f.deadline))
+			wait = min(max(minPullWait, time.Until(f.deadline)), maxPullWait)
 		}
 		sources = slices.DeleteFunc(sources, func(s shareSource) bool { return !f.pull(s, wait) })
 		if f.hasRecords || len(sources) == 0 || time.Until(f.deadline) <= 0 {
@@ -290,7 +292,7 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 	}
 	err := f.retryThrottled(deadline, func() (err *model.Error) {
 		pull.Wait = min(wait, max(minPullWait, time.Until(f.deadline)))
-		result, err = submit[*call.PullResult](f.calls, f.request, new(*pull), pull.Wait)
+		result, err = f.submitPull(new(*pull))
 		return err
 	})
 	if err == nil && result.WaitLimit > 0 && began.Add(result.WaitLimit).Before(f.deadline) {
@@ -307,8 +309,21 @@ func (f *shareFetcher) pull(s shareSource, wait time.Duration) (isUsable bool) {
 	return false
 }
 
+// submitPull lets a pull end even if the client leaves or the node drains. A canceled one may have leased records that
+// nobody knows of, and those would wait for their locks.
+func (f *shareFetcher) submitPull(pull *call.Pull) (*call.PullResult, *model.Error) {
+	deadline, _ := f.calls.Deadline()
+	ctx, cancel := context.WithDeadline(f.sessionContext(), deadline)
+	defer cancel()
+	return submit[*call.PullResult](ctx, f.request, pull, 0) // a drain cancels the calls that state a wait
+}
+
 // acquire puts a pull's messages into the response, or gives them back.
 func (f *shareFetcher) acquire(s shareSource, pull *call.Pull, result *call.PullResult) *model.Error {
+	if isAbandoned := f.ctx.Err() != nil; isAbandoned {
+		f.cleanUp(sharegroup.Withdraw(pull, result))
+		return nil
+	}
 	acquired := sharegroup.ByPartition(result)
 	records, err := f.encode(s, result, acquired)
 	partitions := make([]model.Partition, len(acquired))

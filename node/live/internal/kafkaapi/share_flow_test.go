@@ -1,7 +1,9 @@
 package kafkaapi_test
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -131,4 +133,38 @@ func TestAThrottledCoordinatorLosesNoAcknowledgement(t *testing.T) {
 	equal(t, "the accept", first.acknowledge(0, accept), 0)
 	_ = first.Close()
 	equal(t, "the record of the closed consumer", c.shareMember("second", 0).acquire(longWait), "b#2")
+}
+
+func TestAStoppingNodeGivesBackTheRecordsOfAPullInProgress(t *testing.T) {
+	leased, draining := make(chan struct{}), make(chan struct{})
+	c := start(t, 3, func(cfg *live.Config) {
+		if cfg.ID != "n1" {
+			return
+		}
+		cfg.InterceptContext = func(ctx context.Context, req core.Client, handle handler) (core.ClientResult, *model.Error) {
+			result, err := handle()
+			if pulled, ok := result.(*core.PullResult); !ok || len(pulled.Ranges) == 0 {
+				return result, err
+			}
+			close(leased)
+			<-draining
+			if ctx.Err() != nil { // as if the coordinator's response were still on its way
+				return nil, model.Errorf(model.Canceled, "the client canceled the request")
+			}
+			return result, err
+		}
+	})
+	equal(t, "the configuration", c.configureGroup("share.auto.offset.reset", "earliest",
+		"share.record.lock.duration.ms", "600000"), 0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a")), 0, 0)
+	first, second := c.shareMember("first", 0), c.shareMember("second", 0)
+	second.conn = c.dial("n2")
+	go func() { _, _ = first.Call(first.request(longWait)) }()
+	<-leased
+	go func() {
+		_, _ = io.Copy(io.Discard, c.conn) // the drain closes idle connections
+		close(draining)
+	}()
+	equal(t, "the stop", c.Stop("n1"), nil)
+	equal(t, "the record", second.acquire(longWait), "a#1")
 }

@@ -186,7 +186,7 @@ func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadS
 		m.finish(h, w, nil, err)
 		return
 	}
-	m.finishExtend(h, w, st, done.entry, &call.Acked{Results: done.results, Refused: done.refused})
+	m.finishExtend(h, w, st, req.Member, done.entry, &call.Acked{Results: done.results, Refused: done.refused})
 }
 
 func checkExtension(by time.Duration) *model.Error {

@@ -165,3 +165,27 @@ func TestAShareConsumerKeepsItsSessionThroughTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoversDoNotRestartAShareConsumersLock(t *testing.T) {
+	const lock, step = 30 * time.Second, 10 * time.Second
+	for _, renews := range []bool{false, true} {
+		b := bufferedBench(t, model.SubscriptionSettings{AckDeadline: lock})
+		b.Cat.Cluster = compat.V7
+		b.grant("a", 0)
+		req := b.detachedRead(0, 0, 1)
+		req.Detached.Lease = lock
+		req.Consumer = call.ConsumerShare
+		d := must[*call.Delivered](b, req)
+		if renews {
+			b.keepAlive(2 * step)
+			b.extendBy(d, lock)
+		}
+		for range lock / step {
+			b.failover()
+			b.keepAlive(step)
+			b.wantRedeliveries(0)
+		}
+		b.keepAlive(model.DefaultMaxSkew)
+		b.wantRedeliveries(1)
+	}
+}

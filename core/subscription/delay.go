@@ -169,15 +169,19 @@ func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack failin
 }
 
 // recordsExtension reports whether an extension must be in the log to last through a failover. With exactly-once
-// delivery all must, because the ack deadline could be lowered before it.
-func (m *Machine) recordsExtension(h host.Group, st *subscription, by time.Duration) bool {
-	return by > m.terms(h, st.id).ack || (st.exactlyOnce.on && by > 0)
+// delivery all must, because the ack deadline could be lowered before it. So must those of a share consumer, whose
+// leases get no new deadline.
+func (m *Machine) recordsExtension(h host.Group, st *subscription, member model.MemberID, by time.Duration) bool {
+	recordsAll := st.exactlyOnce.on || st.member(member).isShareConsumer()
+	return by > m.terms(h, st.id).ack || (recordsAll && by > 0)
 }
 
-// finishExtend answers a request that extended the leases in c. It writes an entry only if
-// the extension exceeds the ack deadline or replaces one that did.
-func (m *Machine) finishExtend(h host.Group, w *wait, st *subscription, c *extendCommand, resp call.Response) {
-	if !m.recordsExtension(h, st, c.by) {
+// finishExtend answers a member's request that extended the leases in c. It writes an entry only if the extension must
+// be recorded, or replaces a recorded one.
+func (m *Machine) finishExtend(
+	h host.Group, w *wait, st *subscription, member model.MemberID, c *extendCommand, resp call.Response,
+) {
+	if !m.recordsExtension(h, st, member, c.by) {
 		c.by = 0
 		c.items = slices.DeleteFunc(c.items, func(item returned) bool {
 			part := &st.partitions[item.partition]

@@ -51,7 +51,7 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	d := m.delivery(st)
 	assignment.Partitions = d.report(h, req, &t)
 	m.noteDrain(h, st, session, req)
-	m.finishExtend(h, w, st, extended.entry, assignment)
+	m.finishExtend(h, w, st, req.Member, extended.entry, assignment)
 	if d.awaitsMembers() || req.Report.Drain != nil {
 		m.advance(h, st.id)
 	}

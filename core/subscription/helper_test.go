@@ -67,6 +67,7 @@ func (b *bench) failover() {
 func (b *bench) takeOver() {
 	b.Host.Lose()
 	b.follower.Mono, b.follower.WakeAt = b.Mono, model.Never
+	b.follower.WallNow = b.WallNow
 	b.follower.CatchUp()
 	b.Host, b.follower = b.follower, b.Host
 	b.Host.Lead()

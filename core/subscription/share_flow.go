@@ -16,6 +16,9 @@ func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil
 }
 
+// isShareConsumer is false for a nil member.
+func (mb *member) isShareConsumer() bool { return mb != nil && mb.consumer == call.ConsumerShare }
+
 func (mb memberBacklog) held() shareflow.Held {
 	return shareflow.Held{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
 }

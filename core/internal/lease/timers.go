@@ -109,11 +109,11 @@ func (ts *Timers) Restart(t *Table, messages Range, now, deadline model.Mono) {
 	})
 }
 
-// Resume starts the timers of all leases for a new leadership. deadlineOf gets each Lease.Until.
-func (ts *Timers) Resume(t *Table, now model.Mono, deadlineOf func(until model.Wall) model.Mono) {
+// Resume starts the timers of all leases for a new leadership.
+func (ts *Timers) Resume(t *Table, now model.Mono, deadlineOf func(Lease) model.Mono) {
 	var resumed runs[note]
 	ts.each(t, func(x Range, r *run[slot], earlier *note) bool {
-		n := note{delivery: r.value.delivery, since: now, deadline: deadlineOf(r.value.until), isResumed: true}
+		n := note{delivery: r.value.delivery, since: now, deadline: deadlineOf(describe(r)), isResumed: true}
 		// This replica may have led before, but the message may have been delivered again since.
 		if earlier.delivery == n.delivery {
 			n.bytes = earlier.bytes

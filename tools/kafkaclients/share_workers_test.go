@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/internal/testkit/realkafka"
@@ -284,5 +285,54 @@ func stopNodeDuringStep(t *testing.T, job time.Duration, want string) {
 	harness.Sleep(t.Context(), job-time.Since(began)+time.Second) // the first call may still be running
 	if got := strings.Join(applied.values(), " "); got != want {
 		t.Errorf("the handlers applied %s, want %s", got, want)
+	}
+}
+
+// The simulator has no Kafka listener and no real client, so only this shows which acknowledgements a client drops.
+func TestIntegrationShareKeysWhileLeadersMove(t *testing.T) {
+	t.Parallel()
+	for _, client := range []string{"franz", "java", "python"} {
+		t.Run(client, func(t *testing.T) { moveLeadersDuringJobs(t, client) })
+	}
+}
+
+// moveLeadersDuringJobs keeps the workers busy through a rolling restart. Partitions move between the other nodes just
+// before each stop, as they do when a restarted node gets its partitions back. No job may run twice.
+func moveLeadersDuringJobs(t *testing.T, client string) {
+	const partitions, keys = 6, 12
+	c := start(t, false)
+	c.createJobs(partitions)
+	check(t, c.CLI().RunAll(c.context(), "subscription create jobs/workers --mode shared --key-ordered"))
+	s := shareJobs{shareWorker: shareWorker{client: client, job: 200 * time.Millisecond}}
+	workers := []handledBy{c.startWorker(s.shareWorker), c.startWorker(s.shareWorker)}
+	c.awaitShareMembers(len(workers))
+
+	began, producer := time.Now(), c.franz()
+	for i, n := range c.Nodes {
+		var records []*kgo.Record
+		for range 4 * keys {
+			key := fmt.Append(nil, s.jobs%keys)
+			records = append(records, &kgo.Record{Topic: "jobs", Key: key, Value: fmt.Append(nil, s.jobs)})
+			s.jobs++
+		}
+		check(t, producer.ProduceSync(c.context(), records...).FirstErr())
+		c.swapLeaders(c.Nodes[(i+1)%len(c.Nodes)], c.Nodes[(i+2)%len(c.Nodes)])
+		check(t, n.Stop())
+		check(t, n.Start(c.context()))
+		check(t, c.AwaitWhole(c.context(), stepTimeout, nil))
+	}
+	c.awaitNoShareLag(c.context(), partitions)
+	s.judge(t, workers, time.Since(began))
+}
+
+// swapLeaders gives each of two nodes the partitions of "jobs" that the other one leads.
+func (c *cluster) swapLeaders(a, b *harness.Node) {
+	ctx := c.context()
+	gets := map[*harness.Node][]uint32{a: c.LedBy(ctx, "jobs", b.ID), b: c.LedBy(ctx, "jobs", a.ID)}
+	for n, partitions := range gets {
+		for _, p := range partitions {
+			transfer := &tapedeckv1.TransferLeaderRequest{Topic: "jobs", Partition: p, ToNode: n.ID}
+			c.eventually(ctx, func() error { return n.Client.TransferLeader(ctx, transfer) })
+		}
 	}
 }

@@ -315,15 +315,18 @@ func (f *shareFetcher) submitPull(pull *call.Pull) (*call.PullResult, *model.Err
 	deadline, _ := f.calls.Deadline()
 	ctx, cancel := context.WithDeadline(f.sessionContext(), deadline)
 	defer cancel()
-	return submit[*call.PullResult](ctx, f.request, pull, 0) // a drain cancels the calls that state a wait
+	result, err := submit[*call.PullResult](ctx, f.request, pull, 0) // a drain cancels the calls that state a wait
+	if err != nil || f.ctx.Err() == nil {
+		return result, err
+	}
+	if len(result.Ranges) > 0 {
+		f.cleanUp(sharegroup.Withdraw(pull, result))
+	}
+	return nil, engine.StoppingError() // a client that is still there reads the metadata at once
 }
 
 // acquire puts a pull's messages into the response, or gives them back.
 func (f *shareFetcher) acquire(s shareSource, pull *call.Pull, result *call.PullResult) *model.Error {
-	if isAbandoned := f.ctx.Err() != nil; isAbandoned {
-		f.cleanUp(sharegroup.Withdraw(pull, result))
-		return nil
-	}
 	acquired := sharegroup.ByPartition(result)
 	records, err := f.encode(s, result, acquired)
 	partitions := make([]model.Partition, len(acquired))

@@ -365,11 +365,20 @@ func (g *Gateway) noLeader(group model.GroupID, waited time.Duration) *model.Err
 // mayLead says that a group can have a leader, as far as this node sees: one is known,
 // or most of its nodes are there.
 func (g *Gateway) mayLead(id model.GroupID) bool {
-	if _, ok := g.leader(id); ok {
+	cat := g.h.Catalog()
+	gr, ok := cat.Group(id)
+	if !ok {
 		return true
 	}
-	gr, ok := g.h.Catalog().Group(id)
-	return !ok || gr.GoesOnWithout(0, g.there)
+	// A node that has returned with an empty data directory answers, but can neither lead nor vote.
+	if gr.Lost(cat.Nodes()) {
+		return false
+	}
+	if _, isKnown := g.leader(id); isKnown {
+		return true
+	}
+	canVote := func(r model.Replica) bool { return g.there(r) && !r.IsLost(cat.Nodes()) }
+	return gr.GoesOnWithout(0, canVote)
 }
 
 func (g *Gateway) there(r model.Replica) bool { return g.h.Reachable(r.Node) }

@@ -16,7 +16,7 @@ import (
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
-// until it has acked one that it got later. Once several streams have done that, any stream with a running handler may
+// until it has read one that it got later. Once several streams have nacked, any stream with a running handler may
 // be next. Those leave retries to a member that holds nothing, and get no last attempt before they have passed a
 // probation. A share consumer that is stopping releases what its last poll returns. None of this is replicated.
 
@@ -40,7 +40,7 @@ type outcomes struct {
 	slowestFailure time.Duration // among those, from the delivery to the nack
 	trialAt        model.Mono    // the earliest time of its next retry, while it is failing
 	// nackedAfter is the subscription's number of deliveries at the latest nack or expiry of a Pub/Sub stream or a
-	// share consumer. It is 0 once that has acked a later delivery.
+	// share consumer. It is 0 once that has acked or extended a later delivery.
 	nackedAfter uint64
 	// probationFrom is the first delivery since its latest nack or suspicion, or model.Never before that.
 	probationFrom model.Mono
@@ -65,6 +65,11 @@ func (o *outcomes) acked(delivery uint64) {
 		o.failures = 0
 		o.slowestFailure = 0
 	}
+	o.read(delivery)
+}
+
+// read takes an ack or an extension.
+func (o *outcomes) read(delivery uint64) {
 	if delivery > o.nackedAfter {
 		o.nackedAfter = 0
 	}
@@ -218,22 +223,25 @@ func (d *sharedDelivery) mayHaveStoppingStream() bool {
 // limitRetries returns the terms of a member's pull, without the retries that it leaves to other members.
 func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *terms {
 	c, now := d.workers[session], h.Now()
-	// The failures of probes use no attempts. In a share group, Kafka offers a released record to any member, but a
-	// Pub/Sub stream on the same subscription is none of those.
-	if c == nil || t.probing || (t.shareGroup && c.client == nil) {
+	// The failures of probes use no attempts.
+	if c == nil || t.probing {
 		return t
 	}
 	b := d.backlog(h, t)
-	isBusyStream := c.client != nil && b.member(session).leased > 0
+	held := b.member(session)
 	isBroken := c.outcomes.isFailing() && d.hasHealthyMember(h, t)
+	isStopping := c.outcomes.mayBeStopping() && d.hasRunningMember(now, b, held.leased > 0)
+	yieldsToIdle := c.client != nil && held.leased > 0 && d.prefersIdleMember(now, b)
+	yieldsAll := isStopping || yieldsToIdle || (isBroken && c.outcomes.isOnProbation(now))
+	// In a share group, Kafka offers a released record to any member. Only the last attempt differs, because the record
+	// would be lost. A Pub/Sub stream on the same subscription is no such member.
+	isInShareGroup := t.shareGroup && c.client == nil
 
 	var limited terms
 	switch {
-	case c.outcomes.mayBeStopping() && d.hasRunningMember(now, b, b.member(session).leased > 0),
-		isBusyStream && d.prefersIdleMember(now, b),
-		isBroken && c.outcomes.isOnProbation(now):
+	case yieldsAll && !isInShareGroup:
 		limited = t.withoutRetries()
-	case isBroken, d.mayStopNext(now, c, b.member(session)):
+	case isBroken || d.mayStopNext(now, c, held):
 		limited = t.withoutLastAttempts()
 	default:
 		return t

@@ -30,6 +30,20 @@ func TestRetriesAvoidAFailingMember(t *testing.T) {
 	b.wantGave(b.draw("good", 0, 3, 4), got{1, 3}, got{2, 3}, got{3, 3})
 }
 
+func TestOnlyALastAttemptAvoidsAFailingMemberOfAShareGroup(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 5, ShareGroup: "workers"})
+	busy := b.draw("good", 0, 1, 2)
+	for attempt := range uint32(4) {
+		d := b.draw("broken", 0, 1, 2)
+		b.wantGave(d, got{1, attempt + 1})
+		b.giveBack("broken", d, 0, 1)
+		b.pass(time.Second)
+	}
+	b.wantGave(b.draw("broken", 0, 1, 2))
+	b.ackEach("good", busy.Generation, 0)
+	b.wantGave(b.draw("good", 0, 1, 2), got{1, 5})
+}
+
 func TestAnOlderJobDoesNotClearAFailingMember(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
 	b.draw("good", 0, 1, 5)

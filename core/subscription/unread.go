@@ -80,6 +80,7 @@ func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (h
 	if c == nil || c.client == nil {
 		return false
 	}
+	c.outcomes.read(delivery)
 	wasClosed := c.client.Room(h.Now()) == 0
 	wasShort := d.hasShortLeases(h, c.client)
 	c.client.Extended(h.Now(), delivery)

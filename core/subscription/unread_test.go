@@ -233,6 +233,17 @@ func TestARetryAvoidsAStreamThatMayBeStopping(t *testing.T) {
 	stopping.wantGave(stopping.take(3), got{2, 2})
 }
 
+func TestAStreamThatReadsOnIsNotStopping(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	other := &testStream{bench: s.bench, member: "b"}
+	s.giveBack("anyone", s.take(1), 0, 0)
+	other.take(0)
+	later := s.take(2)
+	s.wantGave(later, got{1, 1})
+	s.extendNamed(later, 1, receipt.ShortLease)
+	s.wantGave(s.take(1), got{0, 2})
+}
+
 func TestALastAttemptWaitsWhileStreamsMayBeStopping(t *testing.T) {
 	b := newStream(t, model.SubscriptionSettings{MaxAttempts: minStopping + 1}).bench
 	var streams []*testStream

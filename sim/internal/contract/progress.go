@@ -47,6 +47,7 @@ type progressRun struct {
 	publishedTo  time.Duration
 	isInBurst    bool // every new message is bad
 	lettersRead  model.Offset
+	isStopped    bool // no node runs
 	outageEnd    time.Duration
 	// longLeasesEnd is when the leases of crashed subscribers end after a failover.
 	longLeasesEnd time.Duration

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // progressEvent is something that happens to a subscription. It expects nothing: the monitor judges what follows.
@@ -180,7 +181,33 @@ func (r *progressRun) skipOldest() {
 func (r *progressRun) failOver() {
 	leader := r.LeaderOf(r.subscription().Subscription.Coordinator)
 	r.monitor.UnhealthyUntil(r.Loop.Now + failoverTime)
-	r.restart(leader)
+	if r.failovers.IntN(2) == 0 {
+		r.stopCluster(r.failovers.Between(tick, maxDowntime))
+	} else {
+		r.restart(leader)
+	}
 	r.failedOverAt = r.Loop.Now + failoverTime
 	r.monitor.UnhealthyUntil(max(r.failedOverAt, r.longLeasesEnd))
+}
+
+// maxDowntime outlasts a few retries of a request, but no session.
+const maxDowntime = 7 * time.Second
+
+func (r *progressRun) stopCluster(downtime time.Duration) {
+	r.monitor.UnhealthyUntil(r.Loop.Now + downtime + failoverTime)
+	for _, n := range r.Nodes {
+		n.Crash(r.DrawUnsynced(r.rand))
+	}
+	r.isStopped = true
+	r.wait(downtime)
+	r.isStopped = false
+	r.startNodes()
+}
+
+// anyNode lets the workers' requests fail while the cluster is stopped.
+func (r *progressRun) anyNode() *world.Node {
+	if r.isStopped {
+		return r.Nodes[0]
+	}
+	return r.cluster.anyNode()
 }

@@ -113,6 +113,7 @@ func (s *subscriber) messagesOf(result *call.PullResult) (messages []*streamMess
 			for i, end := view.Span(r.From, r.To); i < end; i++ {
 				m := &streamMessage{truth: s.run.monitor.Message(r.Partition, view.Base()+model.Offset(i)),
 					delivery: result.Delivery, generation: result.Generation, receivedAt: s.run.Loop.Now}
+				m.truth.Attempt = int(r.Attempt)
 				if s.run.plan.settings.KeyOrdered {
 					m.lane = lane{isOrdered: true, partition: r.Partition, key: string(decoded[i].Key)}
 				}
@@ -140,7 +141,7 @@ func (s *subscriber) receive(messages []*streamMessage) {
 		s.hasStoppedReading = true
 		s.nacks = append(s.nacks, messages...)
 		for _, m := range messages {
-			s.member.Refuse(m.truth)
+			s.member.Drop(m.truth)
 		}
 	default:
 		s.queued = append(s.queued, messages...)

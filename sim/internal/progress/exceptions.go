@@ -14,10 +14,11 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 		isOwned := slices.ContainsFunc(m.members, func(other *Member) bool { return other.ID == owner })
 		return owner == w.ID || !isOwned
 	}
-	// Retries wait for a member that is not failing, if there is one.
-	hasHealthy := slices.ContainsFunc(m.members, func(other *Member) bool { return !other.isFailing() })
+	// Retries wait for a member that is not failing, if there is one. A foreign one that is stopping can look full.
+	isHealthy := func(other *Member) bool { return !other.isFailing() }
+	hasHealthy := slices.ContainsFunc(m.members, isHealthy) || slices.ContainsFunc(m.stopping, isHealthy)
 	limit := int(m.cfg.Settings.MaxAttempts)
-	isLastAttempt := limit > 0 && msg.failures+msg.refusals+1 >= limit
+	isLastAttempt := limit > 0 && max(msg.failures, msg.Attempt)+1 >= limit
 	yieldsRetry := w.isFailing() && hasHealthy && (isLastAttempt || !w.streak.hasEnded(m.cfg.Now()))
 	if w.isBroken || (msg.failures > 0 && yieldsRetry) {
 		return false

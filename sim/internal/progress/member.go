@@ -69,6 +69,9 @@ func (m *Monitor) Join(cfg MemberConfig) *Member {
 func (w *Member) Leave() {
 	w.hasLeft = true
 	w.keeps = w.IsForeign
+	if w.IsForeign {
+		w.monitor.stopping = append(w.monitor.stopping, w)
+	}
 	w.monitor.hasOtherTrouble = true
 	w.monitor.members = slices.DeleteFunc(w.monitor.members, func(other *Member) bool { return other == w })
 }
@@ -77,6 +80,7 @@ func (w *Member) Leave() {
 func (w *Member) Exit() {
 	w.keeps = false
 	w.exitedAt = w.monitor.cfg.Now()
+	w.monitor.stopping = slices.DeleteFunc(w.monitor.stopping, func(other *Member) bool { return other == w })
 }
 
 // Crash is Leave without a word to the cluster, which then waits for the session to end.
@@ -117,12 +121,6 @@ func (w *Member) Drop(msg *Message) {
 	if i := slices.Index(msg.order.buffered, buffered{w, msg}); i >= 0 {
 		msg.order.buffered = slices.Delete(msg.order.buffered, i, i+1)
 	}
-}
-
-// Refuse is Drop for a foreign member that has left, and nacks the message.
-func (w *Member) Refuse(msg *Message) {
-	msg.refusals++
-	w.Drop(msg)
 }
 
 // account brings idleTime up to date.

@@ -37,12 +37,13 @@ type Config struct {
 
 // Monitor holds the true state of a subscription.
 type Monitor struct {
-	cfg     Config
-	logs    []partitionLog
-	members []*Member
-	orders  map[orderName]*order
-	calls   []*Call // also those of members that have left
-	history history
+	cfg      Config
+	logs     []partitionLog
+	members  []*Member
+	stopping []*Member // foreign members that have left and not exited
+	orders   map[orderName]*order
+	calls    []*Call // also those of members that have left
+	history  history
 
 	healthyFrom time.Duration
 	pause       interval // from its confirmation to its earliest end
@@ -101,6 +102,8 @@ type Message struct {
 	call.PartitionOffset
 	// IsBad says that every call with this message fails.
 	IsBad bool
+	// Attempt is that of its latest delivery to a foreign member. Those also use attempts without a call.
+	Attempt int
 
 	order           *order // nil: it needs none
 	publishedAt     time.Duration
@@ -117,8 +120,6 @@ type Message struct {
 	failedBatches int
 	batchMember   *Member
 	lastBatchAt   time.Duration
-	// refusals counts the nacks of stopping members, which use an attempt without a call.
-	refusals int
 
 	waited time.Duration // beside an idle handler, since it became startable
 }

@@ -45,6 +45,17 @@ func (f *fitness) tick(s *Shard) {
 	f.unfit, s.helloAt = unfit, s.now.Mono
 }
 
+// StoreFails reports whether the cluster has an object store that this node cannot read or write. Unlike Load.Unfit,
+// it has no grace period.
+func (s *Shard) StoreFails() bool {
+	service := s.tiering.service
+	if service == nil || s.Catalog() == nil {
+		return s.fitness.unfit
+	}
+	fails := service.Problem() != nil || service.WriteProblem() != nil
+	return fails && tier.SettingsOf(s.Catalog()).Enabled()
+}
+
 // refuseUnfit is the response to an operator who names a node that is avoided.
 func refuseUnfit(n model.NodeID) *model.Error {
 	return model.Errorf(model.FailedPrecondition,

@@ -81,6 +81,16 @@ func (ps *peerSet) isStopping(n model.NodeID) bool {
 	return p != nil && p.stopping
 }
 
+// StoppingPeers returns the nodes that are heard, and say that they are about to stop or that their disk stalls.
+func (s *Shard) StoppingPeers() (nodes []model.NodeID) {
+	for _, p := range s.peers.all {
+		if p.stopping && s.peers.isUp(p) {
+			nodes = append(nodes, p.node.ID)
+		}
+	}
+	return nodes
+}
+
 // acceptsCalls reports whether requests may go to a peer. Silence does not count, because requests have timeouts.
 // p may be nil.
 func (p *peer) acceptsCalls() bool {

@@ -303,6 +303,7 @@ type (
 		HighWatermark model.Offset
 		Bytes         uint64
 		AtRisk        bool // fewer live replicas than the topic asks for
+		LacksSpace    bool // see GroupStatus
 		Err           *model.Error
 		Tier          *TierStatus       // nil if the cluster has no object store
 		Located       *model.Offset     // the result of GetTopic.Locate
@@ -392,6 +393,8 @@ type (
 		Term   uint64
 		// Complete is told by the group's leader alone: no replica lacks anything.
 		Complete bool
+		// LacksSpace means that a partition refuses publishes, because each of its quorums needs a low disk.
+		LacksSpace bool
 	}
 )
 

@@ -41,6 +41,24 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 	return uint32(max(spare, 0))
 }
 
+// lacksSpace reports whether a partition has a quorum, but none without a low disk.
+func lacksSpace(g *Gateway, group *model.Group) bool {
+	isLow := func(r model.Replica) bool { return g.h.DiskLow(r.Node) }
+	if group.Kind != model.GroupPartition || !slices.ContainsFunc(group.Replicas, isLow) {
+		return false
+	}
+	if t, ok := g.h.Catalog().TopicByID(group.Topic); !ok || t.HoldsChunks() {
+		return false // compaction may use a low disk
+	}
+	runs := func(r model.Replica) bool {
+		// The leader may reach a node that this one cannot.
+		isCutOff := func(l call.Link) bool { return l.A == r.Node || l.B == r.Node }
+		return g.serves(r.Node) || slices.ContainsFunc(g.node.CutLinks(), isCutOff)
+	}
+	hasSpace := func(r model.Replica) bool { return runs(r) && !isLow(r) }
+	return group.GoesOnWithout(0, runs) && !group.GoesOnWithout(0, hasSpace)
+}
+
 // withCutReplicas adds one end of each cut link between a partition's replicas to those that are behind. The two cannot
 // form a quorum with each other.
 func withCutReplicas(cat model.Catalog, id model.GroupID, cut []call.Link, behind []model.NodeID) []model.NodeID {

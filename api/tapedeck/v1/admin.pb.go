@@ -745,7 +745,9 @@ type PartitionInfo struct {
 	// was not cleared. The topic's warnings name the offsets.
 	DataLoss bool `protobuf:"varint,13,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
 	// Subtract these from a difference of offsets to count messages.
-	Gaps          []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// As in GroupInfo.
+	LacksSpace    bool `protobuf:"varint,15,opt,name=lacks_space,json=lacksSpace,proto3" json:"lacks_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +878,13 @@ func (x *PartitionInfo) GetGaps() []*OffsetGap {
 		return x.Gaps
 	}
 	return nil
+}
+
+func (x *PartitionInfo) GetLacksSpace() bool {
+	if x != nil {
+		return x.LacksSpace
+	}
+	return false
 }
 
 // OffsetGap is the offsets [from, to), which the recovery of a lost quorum has skipped. They have no messages, but
@@ -2895,7 +2904,7 @@ type SubscriptionPartition struct {
 	// The assigned member, or empty if there is none.
 	Owner string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The time until the oldest unacknowledged message reaches the retention time. Unset if
-	// there is none.
+	// there is none. See also size_retention_left.
 	RetentionLeft *durationpb.Duration `protobuf:"bytes,9,opt,name=retention_left,json=retentionLeft,proto3" json:"retention_left,omitempty"`
 	// Explains why the offsets and lag are unknown, or why delivery is blocked, for example
 	// by an unavailable dead-letter topic.
@@ -2908,9 +2917,12 @@ type SubscriptionPartition struct {
 	// As in PartitionInfo. Those before the cursor can be missing while the object store is unavailable.
 	Gaps []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	// Set if work has stopped in this partition for long enough to be an alarm.
-	Diagnosis     *Diagnosis `protobuf:"bytes,15,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Diagnosis *Diagnosis `protobuf:"bytes,15,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	// The estimated time until the backlog reaches the topic's retention_bytes, if publishing continues at its rate.
+	// Set only if that is sooner than retention_left.
+	SizeRetentionLeft *durationpb.Duration `protobuf:"bytes,16,opt,name=size_retention_left,json=sizeRetentionLeft,proto3" json:"size_retention_left,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *SubscriptionPartition) Reset() {
@@ -3037,6 +3049,13 @@ func (x *SubscriptionPartition) GetGaps() []*OffsetGap {
 func (x *SubscriptionPartition) GetDiagnosis() *Diagnosis {
 	if x != nil {
 		return x.Diagnosis
+	}
+	return nil
+}
+
+func (x *SubscriptionPartition) GetSizeRetentionLeft() *durationpb.Duration {
+	if x != nil {
+		return x.SizeRetentionLeft
 	}
 	return nil
 }
@@ -4302,7 +4321,7 @@ type GetClusterResponse struct {
 	ClusterVersion uint32 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
 	// The responding node's disk. Unset with identity_only, and from releases up to cluster version 2.
 	DiskUsage *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
-	// True if the responding node cannot use the cluster's object store.
+	// True if the responding node cannot read or write the cluster's object store.
 	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
 	// Unset with identity_only, and from releases up to cluster version 2.
 	Push *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
@@ -4588,8 +4607,12 @@ type NodeInfo struct {
 	SignOfLife string `protobuf:"bytes,13,opt,name=sign_of_life,json=signOfLife,proto3" json:"sign_of_life,omitempty"`
 	// True if the node runs on another data directory than disk, such as an empty one, and has not rejoined yet.
 	OtherDirectory bool `protobuf:"varint,14,opt,name=other_directory,json=otherDirectory,proto3" json:"other_directory,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// True if the node's disk completes no writes. Only the node itself reports this; to the others it is not reachable.
+	DiskStalled bool `protobuf:"varint,15,opt,name=disk_stalled,json=diskStalled,proto3" json:"disk_stalled,omitempty"`
+	// True if the node cannot read or write the cluster's object store. Only the node itself reports this.
+	ObjectStoreUnusable bool `protobuf:"varint,16,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -4720,6 +4743,20 @@ func (x *NodeInfo) GetOtherDirectory() bool {
 	return false
 }
 
+func (x *NodeInfo) GetDiskStalled() bool {
+	if x != nil {
+		return x.DiskStalled
+	}
+	return false
+}
+
+func (x *NodeInfo) GetObjectStoreUnusable() bool {
+	if x != nil {
+		return x.ObjectStoreUnusable
+	}
+	return false
+}
+
 // GroupInfo is one raft group.
 type GroupInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4745,7 +4782,9 @@ type GroupInfo struct {
 	// True if RecoveryService.ListLosses lists the group, as far as the responding node knows.
 	Recovered bool `protobuf:"varint,12,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	// True if the responding node's replica has corrupt or missing messages that it could not repair.
-	Unrepaired    bool `protobuf:"varint,13,opt,name=unrepaired,proto3" json:"unrepaired,omitempty"`
+	Unrepaired bool `protobuf:"varint,13,opt,name=unrepaired,proto3" json:"unrepaired,omitempty"`
+	// True if the partition refuses publishes with DISK_FULL, because each of its quorums needs a nearly full disk.
+	LacksSpace    bool `protobuf:"varint,14,opt,name=lacks_space,json=lacksSpace,proto3" json:"lacks_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4867,6 +4906,13 @@ func (x *GroupInfo) GetRecovered() bool {
 func (x *GroupInfo) GetUnrepaired() bool {
 	if x != nil {
 		return x.Unrepaired
+	}
+	return false
+}
+
+func (x *GroupInfo) GetLacksSpace() bool {
+	if x != nil {
+		return x.LacksSpace
 	}
 	return false
 }
@@ -5457,7 +5503,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
 	"\x16UnusedKafkaConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x04\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1a\n" +
@@ -5475,7 +5521,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"compaction\x18\f \x01(\v2 .tapedeck.v1.PartitionCompactionR\n" +
 	"compaction\x12\x1b\n" +
 	"\tdata_loss\x18\r \x01(\bR\bdataLoss\x12*\n" +
-	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gapsB\x11\n" +
+	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\x12\x1f\n" +
+	"\vlacks_space\x18\x0f \x01(\bR\n" +
+	"lacksSpaceB\x11\n" +
 	"\x0f_offset_at_time\"/\n" +
 	"\tOffsetGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
@@ -5698,7 +5746,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eclient_version\x18\t \x01(\tR\rclientVersion\x12\x14\n" +
 	"\x05spare\x18\n" +
 	" \x01(\bR\x05spare\x124\n" +
-	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\xcc\x04\n" +
+	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\x97\x05\n" +
 	"\x15SubscriptionPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12%\n" +
@@ -5714,7 +5762,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\fredeliveries\x18\v \x01(\x04R\fredeliveries\x12>\n" +
 	"\rredelivery_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\fredeliveryIn\x12*\n" +
 	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\x124\n" +
-	"\tdiagnosis\x18\x0f \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"l\n" +
+	"\tdiagnosis\x18\x0f \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12I\n" +
+	"\x13size_retention_left\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x11sizeRetentionLeft\"l\n" +
 	"\x18ListSubscriptionsRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -5867,7 +5916,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\xa9\x03\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\"\x80\x04\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5884,7 +5933,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06failed\x18\f \x01(\bR\x06failed\x12 \n" +
 	"\fsign_of_life\x18\r \x01(\tR\n" +
 	"signOfLife\x12'\n" +
-	"\x0fother_directory\x18\x0e \x01(\bR\x0eotherDirectory\"\x92\x03\n" +
+	"\x0fother_directory\x18\x0e \x01(\bR\x0eotherDirectory\x12!\n" +
+	"\fdisk_stalled\x18\x0f \x01(\bR\vdiskStalled\x122\n" +
+	"\x15object_store_unusable\x18\x10 \x01(\bR\x13objectStoreUnusable\"\xb3\x03\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +
@@ -5901,7 +5952,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\trecovered\x18\f \x01(\bR\trecovered\x12\x1e\n" +
 	"\n" +
 	"unrepaired\x18\r \x01(\bR\n" +
-	"unrepaired\"_\n" +
+	"unrepaired\x12\x1f\n" +
+	"\vlacks_space\x18\x0e \x01(\bR\n" +
+	"lacksSpace\"_\n" +
 	"\vReplicaInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -6150,87 +6203,88 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	64,  // 83: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
 	9,   // 84: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
 	71,  // 85: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	30,  // 86: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	67,  // 87: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	67,  // 88: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	65,  // 89: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	65,  // 90: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 91: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	64,  // 92: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 93: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 94: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 95: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 96: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 97: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	63,  // 98: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	64,  // 99: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	69,  // 100: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	64,  // 101: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 102: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	64,  // 103: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	68,  // 108: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	39,  // 111: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	39,  // 112: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	65,  // 113: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	77,  // 114: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	46,  // 115: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 116: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 117: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	78,  // 118: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 119: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	74,  // 120: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 121: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	2,   // 122: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 123: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 124: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 125: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 126: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 127: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 128: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 129: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 130: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 131: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 132: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 133: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 134: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 135: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 136: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 137: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 138: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 139: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 140: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 141: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 142: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 143: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 144: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 145: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 146: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 147: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 148: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 149: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 150: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 151: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 152: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 153: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 154: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 155: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 156: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 157: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 158: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 159: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 160: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 161: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	143, // [143:162] is the sub-list for method output_type
-	124, // [124:143] is the sub-list for method input_type
-	124, // [124:124] is the sub-list for extension type_name
-	124, // [124:124] is the sub-list for extension extendee
-	0,   // [0:124] is the sub-list for field type_name
+	64,  // 86: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
+	30,  // 87: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	67,  // 88: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	67,  // 89: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	65,  // 90: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	65,  // 91: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 92: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	64,  // 93: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 94: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 95: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 96: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 97: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 98: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 99: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	64,  // 100: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	69,  // 101: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	64,  // 102: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 103: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	68,  // 109: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 111: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	39,  // 112: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	39,  // 113: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	65,  // 114: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	77,  // 115: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	46,  // 116: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 117: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 118: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	78,  // 119: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 120: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	74,  // 121: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 122: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	2,   // 123: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 124: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 125: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 126: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 127: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 128: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 129: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 130: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 131: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 132: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 133: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 134: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 135: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 136: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 137: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 138: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 139: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 140: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 141: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 142: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 143: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 144: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 145: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 146: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 147: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 148: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 149: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 150: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 151: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 152: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 153: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 154: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 155: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 156: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 157: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 158: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 159: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 160: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 161: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 162: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	144, // [144:163] is the sub-list for method output_type
+	125, // [125:144] is the sub-list for method input_type
+	125, // [125:125] is the sub-list for extension type_name
+	125, // [125:125] is the sub-list for extension extendee
+	0,   // [0:125] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }

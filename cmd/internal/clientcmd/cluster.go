@@ -11,7 +11,7 @@ import (
 )
 
 type clusterCommands struct {
-	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes and leaders, as seen by the contacted node."`
+	Status clusterStatusCmd `cmd:"" default:"withargs" help:"Show nodes, leaders and faults."`
 	ID     clusterIDCmd     `cmd:"" help:"Print the cluster ID."`
 	Wait   clusterWaitCmd   `cmd:"" help:"Wait until all nodes are reachable and all replicas are in sync."`
 
@@ -21,9 +21,6 @@ type clusterCommands struct {
 	Rebalance clusterRebalanceCmd `cmd:"" help:"Wait for, list, pause or resume automatic repair and balancing."`
 	Recover   clusterRecoverCmd   `cmd:"" help:"Continue from the surviving replicas after a quorum is lost for good."`
 }
-
-// otherDirectoryState follows the state of a node that cannot rejoin with a new directory, for lack of a quorum.
-const otherDirectoryState = ", WITHOUT ITS DATA DIRECTORY"
 
 type clusterStatusCmd struct {
 	Flags
@@ -36,6 +33,7 @@ func (c *clusterStatusCmd) run(ctx context.Context, cl *client.Client, p *printe
 	if err != nil {
 		return err
 	}
+	warnOfSilentNodes(p, addNodeReports(ctx, cl, relayedView(min(c.Timeout, viewTimeout)), s))
 	return p.proto(s, func() error { return c.show(p, s) })
 }
 
@@ -53,24 +51,11 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 	}
 	rows := make([][]any, 0, len(s.GetNodes()))
 	for _, n := range s.GetNodes() {
-		state := "reachable"
-		switch {
-		case n.GetId() == s.GetSelf():
-			state = "reachable (this node)"
-			if s.GetObjectStoreUnusable() {
-				state += ", CANNOT USE OBJECT STORE"
-			}
-		case n.GetSignOfLife() != "":
-			state = "NOT REACHABLE, MAY BE RUNNING"
-		case !n.GetReachable():
-			state = "NOT REACHABLE"
+		role, isSelf := "", n.GetId() == s.GetSelf()
+		if isSelf {
+			role = "reachable (this node)"
 		}
-		if n.GetOtherDirectory() {
-			state += otherDirectoryState
-		}
-		if n.GetDiskLow() {
-			state += ", DISK NEARLY FULL"
-		}
+		state := nodeState(n, role, isSelf)
 		rows = append(rows, []any{n.GetId(), n.GetAddress(), state, leads[n.GetId()]})
 	}
 	if err := p.table("NODE ADDRESS STATE LEADS", rows); err != nil {
@@ -81,6 +66,7 @@ func (c *clusterStatusCmd) show(p *printer, s *tapedeckv1.GetClusterResponse) er
 			p.facts(n.GetId(), sign)
 		}
 	}
+	showNodeFaults(p, s)
 	for _, link := range s.GetCutLinks() {
 		p.facts("CUT LINK", describeCutLink(link))
 	}
@@ -129,6 +115,10 @@ func describeCutLink(link *tapedeckv1.CutLink) string {
 
 // showGroups names the first groups that have a condition, if there are any.
 func showGroups(p *printer, s *tapedeckv1.GetClusterResponse, title string, has func(*tapedeckv1.GroupInfo) bool) {
+	p.facts(title, nameGroups(s, has))
+}
+
+func nameGroups(s *tapedeckv1.GetClusterResponse, has func(*tapedeckv1.GroupInfo) bool) string {
 	const maxNamed = 5
 	var names []string
 	for _, g := range s.GetGroups() {
@@ -139,13 +129,11 @@ func showGroups(p *printer, s *tapedeckv1.GetClusterResponse, title string, has 
 	if omitted := len(names) - maxNamed; omitted > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", omitted))
 	}
-	if len(names) > 0 {
-		p.facts(title, strings.Join(names, ", "))
-	}
+	return strings.Join(names, ", ")
 }
 
 func showUnreadable(p *printer, s *tapedeckv1.GetClusterResponse) {
-	showGroups(p, s, "partitions with UNREADABLE MESSAGES on this node (see tapedeck topic get)",
+	showGroups(p, s, "partitions with UNREADABLE MESSAGES (see tapedeck topic get)",
 		(*tapedeckv1.GroupInfo).GetUnrepaired)
 }
 

@@ -201,6 +201,7 @@ func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 	if err != nil {
 		return err
 	}
+	warnOfSilentNodes(p, addNodeReports(ctx, cl, relayedView(min(c.Timeout, viewTimeout)), s))
 	lines := nodeLines(s)
 	shares := diskShares(ctx, cl)
 	for i, l := range lines {
@@ -234,26 +235,15 @@ func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) er
 func nodeLines(s *tapedeckv1.GetClusterResponse) []nodeLine {
 	lines := make([]nodeLine, 0, len(s.GetNodes()))
 	for _, n := range s.GetNodes() {
-		l := nodeLine{Node: n.GetId(), Address: n.GetAddress(), State: "reachable", Rack: n.GetRack(),
-			DataIDHex: fmt.Sprintf("%016x", n.GetDisk())}
+		role := ""
 		switch {
 		case n.GetLeaving():
-			l.State = "leaving"
+			role = "leaving"
 		case n.GetDraining():
-			l.State = "draining"
+			role = "draining"
 		}
-		if n.GetOtherDirectory() {
-			l.State += otherDirectoryState
-		}
-		if !n.GetReachable() && n.GetId() != s.GetSelf() {
-			l.State += ", NOT REACHABLE"
-			if !n.GetLeaving() && !n.GetDraining() {
-				l.State = "NOT REACHABLE"
-			}
-		}
-		if n.GetDiskLow() {
-			l.State += ", DISK NEARLY FULL"
-		}
+		l := nodeLine{Node: n.GetId(), Address: n.GetAddress(), State: nodeState(n, role, n.GetId() == s.GetSelf()),
+			Rack: n.GetRack(), DataIDHex: fmt.Sprintf("%016x", n.GetDisk())}
 		for _, g := range s.GetGroups() {
 			if g.GetLeader() == n.GetId() {
 				l.Leads++

@@ -15,6 +15,7 @@ type lostQuorums struct {
 
 	// The nodes of the missing replicas.
 	emptied     []string // no longer use the replica's data directory
+	stalled     []string
 	unreachable []string
 }
 
@@ -24,6 +25,7 @@ func findLostQuorums(s *tapedeckv1.GetClusterResponse) lostQuorums {
 		isReachable[n.GetId()] = n.GetReachable()
 	}
 	isReachable[s.GetSelf()] = true
+	stalledNodes := nodesWith(s, (*tapedeckv1.NodeInfo).GetDiskStalled)
 
 	q := lostQuorums{self: s.GetSelf()}
 	for _, g := range s.GetGroups() {
@@ -32,24 +34,28 @@ func findLostQuorums(s *tapedeckv1.GetClusterResponse) lostQuorums {
 		if hasLeader && g.GetChanging() {
 			continue
 		}
-		var emptied, unreachable []string
+		var emptied, stalled, unreachable []string
 		voters := 0
 		for _, r := range g.GetReplicas() {
 			if r.GetLearner() {
 				continue
 			}
 			voters++
-			if r.GetLost() {
+			switch {
+			case r.GetLost():
 				emptied = append(emptied, r.GetNode())
-			} else if !hasLeader && !isReachable[r.GetNode()] {
+			case slices.Contains(stalledNodes, r.GetNode()):
+				stalled = append(stalled, r.GetNode())
+			case !hasLeader && !isReachable[r.GetNode()]:
 				unreachable = append(unreachable, r.GetNode())
 			}
 		}
-		if present := voters - len(emptied) - len(unreachable); present > voters/2 {
+		if present := voters - len(emptied) - len(stalled) - len(unreachable); present > voters/2 {
 			continue
 		}
 		q.groups = append(q.groups, groupName(g))
 		q.emptied = append(q.emptied, emptied...)
+		q.stalled = append(q.stalled, stalled...)
 		q.unreachable = append(q.unreachable, unreachable...)
 	}
 	q.groups = slices.Compact(q.groups) // the coordinators share a name
@@ -65,6 +71,9 @@ func (q lostQuorums) explain() string {
 	if len(q.emptied) > 0 {
 		causes = append(causes, "their replicas on "+distinctNames(q.emptied)+
 			" were in data directories that are no longer in use")
+	}
+	if len(q.stalled) > 0 {
+		causes = append(causes, "their replicas on "+distinctNames(q.stalled)+" are on stalled disks")
 	}
 	if len(q.unreachable) > 0 {
 		causes = append(causes, q.self+" cannot reach their replicas on "+distinctNames(q.unreachable))

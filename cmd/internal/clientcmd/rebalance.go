@@ -79,7 +79,9 @@ func noteMissingNodes(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) {
 	}
 	var down []string
 	for _, n := range s.GetNodes() {
-		if !n.GetReachable() && !running[n.GetId()] {
+		if sign := n.GetSignOfLife(); sign != "" {
+			std.Notef("%s may be running: %s", n.GetId(), sign)
+		} else if !n.GetReachable() && !running[n.GetId()] {
 			down = append(down, n.GetId())
 		}
 	}

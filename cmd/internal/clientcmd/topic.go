@@ -115,7 +115,8 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		durability = fmt.Sprintf("AT RISK: replicas are down, behind, damaged or low on disk space; can lose %s "+
 			"now, instead of %d", cli.Count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
 	case d.GetAtRisk():
-		durability += "; AT RISK: replicas are down, behind, damaged or low on disk space, so this does not hold now"
+		durability = "AT RISK: replicas are down, behind, damaged or low on disk space; with all of them healthy: " +
+			durability
 	}
 	facts := []any{"topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept}
 	if cleanup.Compacts() {
@@ -136,6 +137,8 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		switch {
 		case x.GetError() != nil:
 			state = x.GetError().GetMessage()
+		case x.GetLacksSpace():
+			state = "PUBLISHES FAIL: disks are nearly full"
 		case x.GetAtRisk():
 			state = "at risk"
 		}

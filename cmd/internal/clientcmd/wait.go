@@ -79,7 +79,7 @@ func warnOfLowDisks(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) []string {
 func clusterLacks(ctx context.Context, cl *client.Client, view viewFunc, s *tapedeckv1.GetClusterResponse,
 ) (newest *tapedeckv1.GetClusterResponse, withoutStore []string, lack string) {
 	withoutStore = []string{}
-	var away, blank, incomplete []string
+	var away, stalled, blank, incomplete []string
 	var views []*tapedeckv1.GetClusterResponse
 	var noRelay string
 	complete := map[uint64]bool{}
@@ -92,7 +92,11 @@ func clusterLacks(ctx context.Context, cl *client.Client, view viewFunc, s *tape
 			away = append(away, n.GetId())
 			continue
 		}
-		views = append(views, seen)
+		if hasStalledDisk(seen) {
+			stalled = append(stalled, n.GetId())
+		} else {
+			views = append(views, seen) // a node with a stalled disk would look like the end of a cut link
+		}
 		if seen.GetObjectStoreUnusable() {
 			withoutStore = append(withoutStore, n.GetId())
 		}
@@ -113,6 +117,9 @@ func clusterLacks(ctx context.Context, cl *client.Client, view viewFunc, s *tape
 	var out []string
 	if len(away) > 0 {
 		out = append(out, "no response from "+strings.Join(away, ", ")+noRelay)
+	}
+	if len(stalled) > 0 {
+		out = append(out, "the disk of "+strings.Join(stalled, ", ")+" has stalled")
 	}
 	out = append(out, cutLinks(views)...)
 	if len(blank) > 0 {

@@ -3,7 +3,13 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { expect, type Page } from "@playwright/test";
-import { CleanupPolicy, CutLinkSchema, GetClusterResponseSchema, Mode } from "../../client/src/api.js";
+import {
+  CleanupPolicy,
+  CutLinkSchema,
+  GetClusterResponseSchema,
+  Mode,
+  type GetClusterResponse,
+} from "../../client/src/api.js";
 import { Client, type Delivery } from "../../client/src/index.js";
 import { Cluster, range } from "../../testing/cluster.js";
 import { button, expectBothWidths, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
@@ -729,6 +735,42 @@ test("partitions across a cut link are not healthy", async ({ page }) => {
   await open(page, "/cluster?q=spanning");
   await expect(page.getByText("The link between n2 and n3 is cut")).toBeVisible();
   await expect(page.getByRole("row", { name: "spanning/0" })).toContainText("Cut link");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+});
+
+test("faults of other nodes' disks and object stores are named", async ({ page }) => {
+  await client.admin.createTopic({ name: "faulty", partitions: 1 });
+  const openWith = async (change: (status: GetClusterResponse) => void) => {
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+    await page.route("**/GetCluster", async (route) => {
+      const response = await route.fetch();
+      const status = fromBinary(GetClusterResponseSchema, await response.body());
+      change(status);
+      const body = Buffer.from(toBinary(GetClusterResponseSchema, status));
+      await route.fulfill({ contentType: "application/proto", body });
+    });
+    await open(page, "/cluster?q=faulty");
+  };
+  const n3 = page.getByRole("region", { name: "Nodes" }).getByRole("row", { name: "n3" });
+
+  await openWith(({ nodes, groups }) => {
+    for (const node of nodes) node.diskLow = node.id !== "n1";
+    for (const group of groups) group.lacksSpace = group.topic === "faulty";
+  });
+  await expect(page.getByText("Publishes to 1 partition fail")).toBeVisible();
+  await expect(page.getByRole("row", { name: "faulty/0" })).toContainText("Publishes fail");
+
+  await openWith((status) => (status.objectStoreUnusable = status.self === "n3"));
+  await expect(page.getByText("n3 cannot use the object store")).toBeVisible();
+  await expect(n3).toContainText("Object store fails");
+
+  await openWith(({ self, nodes }) => {
+    const fault = self === "n3" ? { diskStalled: true } : { reachable: false, signOfLife: "it is stopping" };
+    for (const node of nodes) if (node.id === "n3") Object.assign(node, fault);
+  });
+  await expect(page.getByText("The disk of n3 has stalled")).toBeVisible();
+  await expect(n3).toContainText("Disk stalled");
+  await expect(page.getByText("cannot reach")).toHaveCount(0);
   await page.unrouteAll({ behavior: "ignoreErrors" });
 });
 

@@ -222,14 +222,12 @@ func (n admin) GetCluster(
 	// The names come from this node's copy of the catalog, which is there during an outage too.
 	names := make(chan map[model.TopicID]string, 1)
 	var topics map[model.TopicID]string
-	found := make(chan groupConditions, 1)
-	var conditions groupConditions
-	var unfit atomic.Bool
+	found := make(chan clusterConditions, 1)
+	var conditions clusterConditions
 	var losses atomic.Uint32
 	var access atomic.Pointer[accessStatus]
 	access.Store(&accessStatus{})
 	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
-		unfit.Store(shard.Load().Unfit)
 		losses.Store(uint32(new(shard.Recovery()).RecoveredGroups()))
 		access.Store(accessStatusOf(shard))
 		names <- topicNames(shard.Catalog())
@@ -239,8 +237,7 @@ func (n admin) GetCluster(
 		conditions = <-found
 	}
 	view := fromCluster(r, topics)
-	conditions.mark(view.GetGroups())
-	view.ObjectStoreUnusable = unfit.Load()
+	conditions.mark(view)
 	view.RecoveryLosses = losses.Load()
 	view.AccessSuspended = access.Load().suspended
 	view.AccessCurrentTime = wall(access.Load().currentAt)

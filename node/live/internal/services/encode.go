@@ -305,7 +305,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
 			DataLoss: slices.ContainsFunc(p.Warnings, call.IsDataLoss),
-			Gaps:     fromGaps(p.Gaps),
+			Gaps:     fromGaps(p.Gaps), LacksSpace: p.LacksSpace,
 		}
 	}
 	for i := range r.Partitions {
@@ -456,7 +456,7 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow, Rack: v.Rack, Failed: v.Health == model.NodeFailed,
 			SupportedVersion: uint32(v.SupportedVersion), PreparedVersion: uint32(v.PreparedVersion),
-			SignOfLife: v.SignOfLife, OtherDirectory: v.OtherDirectory,
+			SignOfLife: v.SignOfLife, OtherDirectory: v.OtherDirectory, DiskStalled: v.ID == r.Self && r.DiskHangs,
 		})
 	}
 	for i := range r.Groups {
@@ -464,6 +464,7 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 		v := &tapedeckv1.GroupInfo{
 			Id: uint64(g.ID), Kind: tapedeckv1.GroupKind(g.Kind), Leader: string(g.Leader), Term: g.Term,
 			Partition: uint32(g.Partition), Changing: g.Change.ID != 0, Complete: g.Complete, Pinned: g.Pinned,
+			LacksSpace: g.LacksSpace,
 		}
 		if g.Kind == model.GroupPartition {
 			if v.Topic = topics[g.Topic]; v.Topic == "" {

@@ -14,6 +14,7 @@ import { Rebalance } from "./Rebalance";
 const groupStates = {
   "No quorum": "bad",
   "No leader": "bad",
+  "Publishes fail": "bad",
   "Under-replicated": "warn",
   "Cut link": "warn",
   "Unreadable messages": "warn",
@@ -23,12 +24,15 @@ const groupStates = {
 } as const;
 type GroupState = keyof typeof groupStates;
 
+const isUnavailable = ({ state }: { state: GroupState }) => state === "No quorum" || state === "No leader";
+
 function groupState(group: GroupInfo, down: Set<string>, { self, cutLinks }: GetClusterResponse): GroupState {
   const voters = group.replicas.filter((replica) => !replica.learner);
   const reachable = voters.filter((replica) => !down.has(replica.node)).length;
   if (reachable * 2 <= voters.length) return "No quorum";
   // For a group on other nodes, a missing leader may only mean that they did not respond.
   if (!group.leader && voters.some((replica) => replica.node === self)) return "No leader";
+  if (group.lacksSpace) return "Publishes fail";
   if (reachable < voters.length || group.lacksReplicas) return "Under-replicated";
   const isVoter = (node: string) => voters.some((replica) => replica.node === node);
   if (cutLinks.some(({ node, otherNode }) => isVoter(node) && isVoter(otherNode))) return "Cut link";
@@ -52,58 +56,71 @@ const hasTopicName = ({ topic }: { topic: string }) => /^[^(]/.test(topic);
 const visibleTopic = ({ topic }: { topic: string }) => topic.replace(/:(compacted|scheduled)$/, "");
 
 function nodeState(node: NodeInfo): [Tone, string] {
+  if (node.diskStalled) return ["bad", "Disk stalled"];
   if (!node.reachable) return ["bad", node.failed ? "Failed" : "Unreachable"];
   if (node.otherDirectory) return ["bad", "Without its data"];
   if (node.diskLow) return ["warn", "Low disk space"];
+  if (node.objectStoreUnusable) return ["warn", "Object store fails"];
   if (node.leaving) return ["info", "Leaving"];
   return node.draining ? ["info", "Draining"] : ["good", "Up"];
 }
 
-/** A node knows only the leaders of the groups that it hosts, so this asks other nodes about the rest. */
-async function loadCluster(signal: AbortSignal): Promise<GetClusterResponse> {
+/**
+ * Only a node itself knows the state of its disk, its object store and its replicas, and the leaders of the groups
+ * that it hosts. So this asks every node that seems to run. `silent` has the reachable ones that did not respond.
+ */
+async function loadCluster(signal: AbortSignal): Promise<{ cluster: GetClusterResponse; silent: string[] }> {
   const cluster = await client.admin.getCluster({}, { signal });
-  const remote = new Map(
-    cluster.groups
-      .filter(({ replicas }) => replicas.every(({ node }) => node !== cluster.self))
-      .map((group) => [group.id, group]),
-  );
-  const hosts = new Set([...remote.values()].flatMap(({ replicas }) => replicas.map(({ node }) => node)));
+  const groups = new Map(cluster.groups.map((group) => [group.id, group]));
+  const silent: string[] = [];
   await mapLimited(
-    cluster.nodes.filter(({ id, reachable }) => reachable && hosts.has(id)),
-    async ({ id: node }) => {
-      const view = await client.admin.getCluster({ node }, { signal, timeoutMs: 3000 }).catch(() => undefined);
-      for (const { id, leader, term, unrepaired } of view?.groups ?? []) {
-        const group = remote.get(id);
-        if (group && leader === node && term >= group.term) Object.assign(group, { leader, term });
-        if (group && unrepaired) group.unrepaired = true;
+    cluster.nodes.filter(({ reachable, signOfLife }) => reachable || signOfLife),
+    async (node) => {
+      const view =
+        node.id === cluster.self
+          ? cluster
+          : await client.admin.getCluster({ node: node.id }, { signal, timeoutMs: 3000 }).catch(() => undefined);
+      if (!view) {
+        if (node.reachable) silent.push(node.id);
+        return;
+      }
+      node.objectStoreUnusable = view.objectStoreUnusable;
+      node.diskStalled = view.nodes.some(({ id, diskStalled }) => id === node.id && diskStalled);
+      for (const { id, leader, term, unrepaired } of view.groups) {
+        const group = groups.get(id);
+        if (!group) continue;
+        const isRemote = group.replicas.every((replica) => replica.node !== cluster.self);
+        const leads = leader === node.id && node.reachable && term >= group.term;
+        if (isRemote && leads) Object.assign(group, { leader, term });
+        if (unrepaired) group.unrepaired = true;
       }
     },
   );
-  return cluster;
+  return { cluster, silent: silent.sort() };
 }
 
-function summarize(cluster: GetClusterResponse) {
-  const down = new Set(cluster.nodes.filter((node) => !node.reachable).map((node) => node.id));
+function summarize({ cluster, silent }: Awaited<ReturnType<typeof loadCluster>>) {
+  const down = new Set(cluster.nodes.filter((node) => !node.reachable || node.diskStalled).map((node) => node.id));
   const order = Object.keys(groupStates);
   const groups = cluster.groups
     .map((group) => ({ ...group, state: groupState(group, down, cluster) }))
     .sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
   const partitions = groups.filter((group) => group.kind === GroupKind.PARTITION);
-  const unavailable = groups.filter(({ state }) => groupStates[state] === "bad").length;
+  const unavailable = groups.filter(isUnavailable).length;
   const degraded =
     cluster.cutLinks.length > 0 ||
-    cluster.nodes.some((node) => !node.reachable || node.otherDirectory || node.diskLow) ||
+    down.size > 0 ||
+    silent.length > 0 ||
+    cluster.nodes.some((node) => node.otherDirectory || node.diskLow || node.objectStoreUnusable) ||
     groups.some((group) => group.lacksReplicas || group.unrepaired);
-  const health: [Tone, string] = unavailable
-    ? ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"]
-    : cluster.accessSuspended
-      ? ["bad", "Access suspended"]
-      : degraded
-        ? ["warn", "Degraded"]
-        : cluster.recoveryLosses > 0
-          ? ["warn", "Possible data loss"]
-          : ["good", "Healthy"];
-  return { ...cluster, down, groups, partitions, health };
+  const health = (): [Tone, string] => {
+    if (unavailable) return ["bad", unavailable < groups.length ? "Partly unavailable" : "Unavailable"];
+    if (cluster.accessSuspended) return ["bad", "Access suspended"];
+    if (groups.some((group) => group.lacksSpace)) return ["bad", "Publishes fail"];
+    if (degraded) return ["warn", "Degraded"];
+    return cluster.recoveryLosses > 0 ? ["warn", "Possible data loss"] : ["good", "Healthy"];
+  };
+  return { ...cluster, down, silent, groups, partitions, health: health() };
 }
 type Summary = ReturnType<typeof summarize>;
 
@@ -118,6 +135,7 @@ export function ClusterPage() {
         {(cluster) => (
           <>
             <Outage {...cluster} />
+            <NodeFaults {...cluster} />
             <Losses {...cluster} />
             {alarms && <AlarmNotices {...alarms} />}
             <Totals {...cluster} />
@@ -137,6 +155,43 @@ const maxNamed = 10;
 function nameGroups(groups: GroupInfo[]): string {
   const names = groups.slice(0, maxNamed).map(groupName).join(", ");
   return groups.length > maxNamed ? `${names} and ${count(groups.length - maxNamed)} more` : names;
+}
+
+/** Says what the conditions of the nodes mean for clients, and what to do. */
+function NodeFaults({ nodes, groups, silent }: Summary) {
+  const nodesWith = (condition: "diskLow" | "diskStalled" | "objectStoreUnusable") =>
+    nodes
+      .filter((node) => node[condition])
+      .map((node) => node.id)
+      .join(", ");
+  const refusing = groups.filter((group) => group.lacksSpace);
+  const stalled = nodesWith("diskStalled");
+  const withoutStore = nodesWith("objectStoreUnusable");
+  return (
+    <>
+      {refusing.length > 0 && (
+        <Notice tone="bad" title={`Publishes to ${plural(refusing.length, "partition")} fail`}>
+          {nameGroups(refusing)}: too few replicas are up and have disk space. On {nodesWith("diskLow")}, enlarge the
+          disk or shorten a topic's retention. Start any node that is down.
+        </Notice>
+      )}
+      {stalled && (
+        <Notice tone="bad" title={`The disk of ${stalled} has stalled`}>
+          No write completes there. Check the kernel log and the volume, and stop no other node.
+        </Notice>
+      )}
+      {withoutStore && (
+        <Notice tone="warn" title={`${withoutStore} cannot use the object store`}>
+          Uploads and backups wait, and reads of evicted messages can fail. The log there has the error.
+        </Notice>
+      )}
+      {silent.length > 0 && (
+        <Notice tone="warn" title={`${silent.join(", ")} did not report`}>
+          The state of the disk and the object store there is unknown.
+        </Notice>
+      )}
+    </>
+  );
 }
 
 /** Says where data is or may be lost. */
@@ -174,7 +229,7 @@ function Losses({ groups, accessSuspended, accessCurrentTime }: Summary) {
 
 /** Says what clients cannot use. */
 function Outage({ groups }: Summary) {
-  const lost = groups.filter(({ state }) => groupStates[state] === "bad");
+  const lost = groups.filter(isUnavailable);
   if (lost.length === 0) return null;
   const of = (kind: GroupKind) => lost.filter((group) => group.kind === kind);
   const topics = new Map<string, number>();
@@ -218,7 +273,8 @@ function DiskUse({ node }: { node: NodeInfo }) {
 }
 
 function Totals({ nodes, down, cutLinks, partitions, self, clusterId, clusterVersion }: Summary) {
-  const withTone = (tone: Tone) => count(partitions.filter(({ state }) => groupStates[state] === tone).length);
+  const unavailable = partitions.filter(({ state }) => groupStates[state] === "bad");
+  const unreachable = nodes.filter((node) => !node.reachable && !node.diskStalled);
   const underReplicated = partitions.filter(({ state }) => state === "Under-replicated");
   return (
     <>
@@ -227,10 +283,11 @@ function Totals({ nodes, down, cutLinks, partitions, self, clusterId, clusterVer
           Both nodes run, but cannot reach each other. Repair the network, and stop no node until then.
         </Notice>
       ))}
-      {down.size > 0 && (
-        <Notice tone="warn" title={`${plural(down.size, "node")} unreachable`}>
-          {self} cannot reach {[...down].join(", ")}. A partition stays available while most of its replicas are up.
-          {nodes
+      {unreachable.length > 0 && (
+        <Notice tone="warn" title={`${plural(unreachable.length, "node")} unreachable`}>
+          {self} cannot reach {unreachable.map((node) => node.id).join(", ")}. A partition stays available while most of
+          its replicas are up.
+          {unreachable
             .filter((node) => node.signOfLife)
             .map((node) => (
               <p key={node.id}>
@@ -243,7 +300,7 @@ function Totals({ nodes, down, cutLinks, partitions, self, clusterId, clusterVer
         items={{
           "Nodes up": [`${nodes.length - down.size} of ${nodes.length}`, `As seen from ${self}`],
           Partitions: [count(partitions.length), `In ${plural(new Set(partitions.map(visibleTopic)).size, "topic")}`],
-          "Unavailable partitions": [withTone("bad"), `${count(underReplicated.length)} under-replicated`],
+          "Unavailable partitions": [count(unavailable.length), `${count(underReplicated.length)} under-replicated`],
           "Cluster version": [clusterVersion || none, `ID ${clusterId || none}`],
         }}
       />

@@ -262,7 +262,9 @@ function Partitions({ state }: Props) {
             </td>
             <td className="number">{isUnavailable(p) ? none : count(p.leased)}</td>
             <td className="number">{duration(p.oldestUnackedAge)}</td>
-            <td className="number">{duration(p.retentionLeft)}</td>
+            <td className="number">
+              {p.sizeRetentionLeft ? `About ${duration(p.sizeRetentionLeft)} (size limit)` : duration(p.retentionLeft)}
+            </td>
           </tr>
         )}
       </PagedTable>

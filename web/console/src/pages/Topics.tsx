@@ -107,6 +107,12 @@ export function Health({ partitions }: Pick<GetTopicResponse, "partitions">) {
         {partitions.every((p) => p.error) ? "Unavailable" : "Partly unavailable"}
       </Badge>
     );
+  if (partitions.some((p) => p.lacksSpace))
+    return (
+      <Badge tone="bad" title="Too few replicas are up and have disk space">
+        Publishes fail
+      </Badge>
+    );
   const atRisk = partitions.some((p) => p.atRisk);
   if (partitions.some((p) => p.dataLoss))
     return (

@@ -164,6 +164,7 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 	if t.service != nil {
 		problem = t.service.Problem()
 	}
+	reads := call.TierReads{Known: true, StoreFails: problem != nil, LostEnd: p.LostEnd()}
 	if m.backup != nil {
 		status.BackupEnd, problem = m.backup.End, cmp.Or(problem, m.backup.Problem())
 	}
@@ -175,6 +176,9 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 	}
 	if problem != nil {
 		status.Problem = problem.Error()
+	}
+	if status.Problem != "" && compat.Active(m.Catalog()) >= compat.V7 {
+		status.Reads = reads
 	}
 	return status, nil
 }

@@ -346,6 +346,7 @@ type (
 		// measured only if the oldest unacknowledged message is older than the former.
 		Published      uint64
 		PublishedKnown bool
+		Unreadable     ReadProblem // if it is set, Obstacle is a fault and Waits has the error
 	}
 	// ListSubscriptions lists definitions, of one topic or all.
 	ListSubscriptions struct {

@@ -53,6 +53,8 @@ type GroupBacklog struct {
 	// Published is the number of messages per CommitProgress.Window, over the PublishWindow before its end.
 	Published      uint64
 	PublishedKnown bool
+	// Unreadable is looked up only if the offset has not changed for some time.
+	Unreadable ReadProblem
 }
 
 func codeGroupHealth(c *wire.Codec, v *GroupHealth) {

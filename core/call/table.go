@@ -495,7 +495,7 @@ func responses() []row {
 		{call: is[KeptCursors](), kind: 48, since: v1},
 		{call: is[ProducerOpened](), kind: 71, since: v1},
 		{call: is[Done](), kind: 73, since: v1},
-		{call: is[TierStatus](), kind: 98, since: v2},
+		{call: is[TierStatus](), kind: 98, since: v2, fields: tierStatusFields()},
 		{call: is[RestoreStatus](), kind: 100, since: v2},
 		{call: is[RebalanceStatus](), kind: 120, since: v2, fields: rebalanceStatusFields()},
 		{call: is[GrantWatched](), kind: 147, since: v2},

@@ -3,6 +3,8 @@ package call
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -23,8 +25,49 @@ type TierStatus struct {
 	BackupEnd    model.Offset // the end of the leader's newest manifest
 	LocalBytes   uint64
 	TieredBytes  uint64
-	PendingBytes uint64 // of closed segments that are not uploaded yet
-	Problem      string // why the leader cannot use the store; empty if it can
+	PendingBytes uint64    // of closed segments that are not uploaded yet
+	Problem      string    // why the leader cannot use the store; empty if it can
+	Reads        TierReads // set with Problem, from cluster version 7 on
+}
+
+// TierReads says which reads a TierStatus.Problem concerns. One that concerns only writes holds up no consumer.
+type TierReads struct {
+	Known      bool
+	StoreFails bool         // no evicted message can be read
+	LostEnd    model.Offset // the end of the last offsets that a read has found lost; 0: none
+}
+
+// ReadProblem is why evicted messages cannot be read.
+type ReadProblem uint8
+
+// Values of ReadProblem.
+const (
+	NoReadProblem ReadProblem = iota
+	StoreFails
+	ObjectLost
+)
+
+// ReadProblemFrom returns what stops a consumer that continues at an offset. m may be nil.
+func (m *TierStatus) ReadProblemFrom(next model.Offset) ReadProblem {
+	switch {
+	case m == nil || m.Problem == "" || next >= m.LocalStart:
+		return NoReadProblem
+	case m.Reads.StoreFails || !m.Reads.Known:
+		return StoreFails
+	case next < m.Reads.LostEnd:
+		return ObjectLost
+	}
+	return NoReadProblem
+}
+
+func tierStatusFields() tagged.Fields[any] {
+	reads := from(func(m *TierStatus) *TierReads { return &m.Reads })
+	code := func(c *wire.Codec, v *TierReads) {
+		c.Bool(&v.Known)
+		c.Bool(&v.StoreFails)
+		wire.Uint(c, &v.LostEnd)
+	}
+	return tagged.Of(tagged.Value(1, "the failing reads of an object store", compat.V7, reads, code))
 }
 
 // TopicTiering describes a topic's use of the object store.

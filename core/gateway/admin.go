@@ -201,8 +201,8 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 					p.Cursor = min(cur.Cursor, l.HighWatermark)
 				}
 			}
-			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" && len(d.Members) > 0 {
-				g.describeStoreProblem(rq, t.Partitions[cur.Partition], p, finish)
+			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" {
+				g.describeStoreProblem(rq, t.Partitions[cur.Partition], p, len(d.Members) > 0, finish)
 				return
 			}
 			finish()

@@ -47,11 +47,15 @@ func (g *Gateway) describeTier(rq *request, id model.GroupID, deadline model.Mon
 
 // describeStoreProblem sets Waits if a partition's next message is only in an object store that its
 // leader cannot use. The coordinator does not know of failed reads, so the members look healthy.
-func (g *Gateway) describeStoreProblem(rq *request, id model.GroupID, p *call.SubscriptionPartition, done func()) {
+func (g *Gateway) describeStoreProblem(rq *request, id model.GroupID, p *call.SubscriptionPartition, hasMembers bool,
+	done func()) {
 	var st call.PartitionStatus
 	g.describeTier(rq, id, rq.deadline, &st, func() {
-		if t := st.Tier; t != nil && t.Problem != "" && max(p.Cursor, p.LogStart) < t.LocalStart {
-			p.Waits = "the next messages are only in the object store: " + t.Problem
+		problem := st.Tier.ReadProblemFrom(max(p.Cursor, p.LogStart))
+		// A lost object ends its consumers, so their absence is not the cause.
+		if problem == call.ObjectLost || (problem == call.StoreFails && hasMembers) {
+			p.Unreadable = problem
+			p.Waits = "the next messages are only in the object store: " + st.Tier.Problem
 			p.Obstacle = call.Obstacle{Kind: call.ObstacleFault}
 		}
 		done()

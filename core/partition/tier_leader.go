@@ -169,6 +169,14 @@ func (m *Machine) LacksObject() bool {
 	return m.lead.tier.lost.err != nil || errors.Is(m.lead.tier.check.Err, tier.ErrLost)
 }
 
+// LostEnd returns the end of the last offsets that a read has found lost, or 0. It must be called on the leader.
+func (m *Machine) LostEnd() model.Offset {
+	if lost := &m.lead.tier.lost; lost.err != nil {
+		return lost.offset + 1
+	}
+	return 0
+}
+
 // noteLostRead keeps the failure of a read for the status. Retention removes the latest lost object last.
 func (m *Machine) noteLostRead(err *model.Error) {
 	if m.lead == nil {

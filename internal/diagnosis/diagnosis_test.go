@@ -71,6 +71,8 @@ func TestCauses(t *testing.T) {
 				"`tapedeck subscription skip orders/mail 3/2 --discard`."},
 		"error text stays on one line": {func(s *sample) { s.fails(3, time.Hour, "a\r\n\x1b[2Jb\u202e") }, Stuck, true,
 			"last error: a [2Jb."},
+		"lost object": {func(s *sample) { s.p.Obstacle.Kind, s.p.Unreadable = call.ObstacleFault, call.ObjectLost },
+			Blocked, true, "run `tapedeck subscription seek orders/mail 3:OFFSET`"},
 		"one long backoff": {func(s *sample) { s.fails(1, time.Hour, "") }, Retrying, false, "first failed 60m ago"},
 		"long job with traffic behind it": {func(s *sample) { s.runs(4 * time.Minute); s.flows(0, 50) }, Running, false,
 			"has been running for 4m on worker-7"},

@@ -26,7 +26,7 @@ func OfGroup(d *call.GroupDescription) Diagnosis {
 	if !d.Health.Known() {
 		return judge([]finder{g.unavailable}, []finder{g.beforeUpgrade, g.unmeasured, g.ok})
 	}
-	return judge([]finder{g.unavailable, g.stopped, g.fallingBehind, g.lost},
+	return judge([]finder{g.unavailable, g.unreadable, g.stopped, g.fallingBehind, g.lost},
 		[]finder{g.lateCommit, g.noConsumer, g.behind, g.unmeasured, g.ok})
 }
 
@@ -185,7 +185,7 @@ func (g group) describeMember(id string) string {
 
 func aboutPartition(cause Cause, p *call.GroupPartition) *Diagnosis {
 	return &Diagnosis{Cause: cause, Topic: p.Topic, Member: model.MemberID(p.Member),
-		Message: &call.PartitionOffset{Partition: p.Partition, Offset: p.Gaps.Skip(firstWaiting(p))}}
+		Message: &call.PartitionOffset{Partition: p.Partition, Offset: FirstWaiting(p)}}
 }
 
 func (g group) unavailable() *Diagnosis {
@@ -194,6 +194,36 @@ func (g group) unavailable() *Diagnosis {
 			return &Diagnosis{Cause: Blocked, Advice: "Check the nodes with `tapedeck cluster status`.",
 				Summary: sentence(fmt.Sprintf("Partition %d of %s is unavailable: %s", p.Partition, p.Topic, p.Err.Message))}
 		}
+	}
+	return nil
+}
+
+// MayBeUnreadable reports whether OfGroup needs the Backlog.Unreadable of a partition in which messages wait.
+func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= NoticeAfter }
+
+// FirstWaiting returns the offset at which the consumer of a located partition continues.
+func FirstWaiting(p *call.GroupPartition) model.Offset { return p.Gaps.Skip(firstWaiting(p)) }
+
+// unreadable does not quote the store's error, which needs the monitor permission.
+func (g group) unreadable() *Diagnosis {
+	for i := range g.Partitions {
+		p := &g.Partitions[i]
+		var why string
+		switch {
+		case p.Backlog.Unreadable == call.ObjectLost: // it can have ended the consumers
+			why = "where an object is missing or corrupt"
+		case p.Backlog.Unreadable == call.StoreFails && !g.isAbandoned(p):
+			why = "which fails"
+		default:
+			continue
+		}
+		d := aboutPartition(Blocked, p)
+		d.Member = ""
+		d.Summary = fmt.Sprintf("Partition %d of %s is blocked: the next messages are only in the object store, %s.",
+			p.Partition, p.Topic, why)
+		d.Advice = storeAdvice(p.Backlog.Unreadable, p.Topic, fmt.Sprintf(
+			"stop them, and run `tapedeck group reset %s %s %d:OFFSET`", groupArgument(g.Name), p.Topic, p.Partition))
+		return d
 	}
 	return nil
 }
@@ -246,7 +276,9 @@ func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
 	g, found := group{d}, map[string]*Diagnosis{}
 	stoppedFor := g.stoppedFor()
 	for i := range d.Partitions {
-		if p := &d.Partitions[i]; p.Member != "" && stoppedFor(p) >= GroupStuckAfter {
+		p := &d.Partitions[i]
+		isReadable := p.Backlog.Unreadable == call.NoReadProblem
+		if p.Member != "" && isReadable && stoppedFor(p) >= GroupStuckAfter {
 			found[p.Member] = g.stuck(p, 1)
 			found[p.Member].Alarm = true
 		}

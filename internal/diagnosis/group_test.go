@@ -58,6 +58,8 @@ func TestOfGroup(t *testing.T) {
 		{"an unavailable partition", func(_ *description, p *partition) {
 			p.LocatedPosition = call.LocatedPosition{Err: model.Errorf(model.Unavailable, "no leader")}
 		}, Blocked, true, "Partition 3 of orders is unavailable: no leader."},
+		{"a lost object", func(_ *description, p *partition) { p.Backlog.Unreadable = call.ObjectLost }, Blocked, true,
+			"only in the object store, where an object is missing or corrupt."},
 		{"a topic that no member reads", func(_ *description, p *partition) {
 			p.Member, p.Progress.UnattendedFor = "", time.Hour
 		}, NoConsumer, true, "No member reads partition 3 of orders, with 98 messages"},

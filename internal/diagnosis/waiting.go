@@ -49,6 +49,10 @@ func (s *subject) blocked() *Diagnosis {
 			why := strings.TrimPrefix(p.Waits, "blocked: ")
 			d.Summary = sentence(fmt.Sprintf("Partition %d is blocked: %s", p.Partition, why))
 			d.Advice = "The consumers are not at fault, and delivery resumes when that is repaired."
+			if p.Unreadable != call.NoReadProblem {
+				seek := fmt.Sprintf("run `tapedeck subscription seek %s %d:OFFSET`", s.ref, p.Partition)
+				d.Advice = storeAdvice(p.Unreadable, s.Subscription.TopicName, seek)
+			}
 			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
 		default:
 			continue
@@ -56,6 +60,17 @@ func (s *subject) blocked() *Diagnosis {
 		return d
 	}
 	return nil
+}
+
+// storeAdvice takes the way to move the consumers to OFFSET.
+func storeAdvice(problem call.ReadProblem, topic, seek string) string {
+	if problem == call.ObjectLost {
+		return fmt.Sprintf("This does not end by itself. Put back the object that `tapedeck topic get %s` names, "+
+			"from the bucket's versions or a copy. If there is none, give up its messages once the consumers have "+
+			"reached them: %s with the first offset after them.", topic, seek)
+	}
+	return fmt.Sprintf("The consumers are not at fault. Repair the object store, whose error is in "+
+		"`tapedeck topic get %s`.", topic)
 }
 
 func (s *subject) pushBlocked() *Diagnosis {

@@ -28,9 +28,11 @@ func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription
 	defer cancel()
 
 	// A partition that a group does not even read may be unavailable, which must not hold up the other lookups.
-	var uncommitted sync.WaitGroup
-	uncommitted.Go(func() { measureUncommitted(ctx, submit, groups) })
-	defer uncommitted.Wait()
+	// Nor must a store that hangs keep the leaders from saying so.
+	var others sync.WaitGroup
+	tiers := tierLookups(groups)
+	others.Go(func() { measureUncommitted(ctx, submit, groups) })
+	others.Go(func() { tiers.run(ctx, submit) })
 
 	ages := lookups{}
 	eachLagging(groups, func(p *call.GroupPartition) {
@@ -47,6 +49,33 @@ func Measure(ctx context.Context, submit Submit, groups []*call.GroupDescription
 		}
 	}
 	windows.run(ctx, submit)
+
+	others.Wait()
+	for _, g := range groups {
+		for i := range g.Partitions {
+			if p := &g.Partitions[i]; diagnosis.Waiting(p) > 0 {
+				p.Backlog.Unreadable = p.Tier.ReadProblemFrom(diagnosis.FirstWaiting(p))
+			}
+		}
+	}
+}
+
+// tierLookups set the Tier of each partition whose consumer may be waiting for the object store.
+func tierLookups(groups []*call.GroupDescription) lookups {
+	l := lookups{}
+	for _, g := range groups {
+		for i := range g.Partitions {
+			p := &g.Partitions[i]
+			mayWait := p.Located != nil && (p.Offset < 0 || diagnosis.Waiting(p) > 0)
+			if !mayWait || !diagnosis.MayBeUnreadable(p) {
+				continue
+			}
+			end := call.Position{Topic: p.Topic, TopicID: p.TopicID, Partition: p.Partition, Tier: true,
+				Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}}}
+			l[p.Topic] = append(l[p.Topic], lookup{end, func(found *call.LocatedPosition) { p.Tier = found.Tier }})
+		}
+	}
+	return l
 }
 
 func countPublished(l lookups, p *call.GroupPartition, period diagnosis.Period) {
@@ -110,13 +139,13 @@ type lookups map[string][]lookup
 
 type lookup struct {
 	call.Position
-	found func(*call.Located)
+	found func(*call.LocatedPosition)
 }
 
 // add adds a lookup. Those of one topic that succeed call found in the order of their addition.
 func (l lookups) add(p *call.GroupPartition, where call.Locate, found func(*call.Located)) {
 	position := call.Position{Topic: p.Topic, TopicID: p.TopicID, Partition: p.Partition, Locate: where}
-	l[p.Topic] = append(l[p.Topic], lookup{position, found})
+	l[p.Topic] = append(l[p.Topic], lookup{position, func(at *call.LocatedPosition) { found(at.Located) }})
 }
 
 func (l lookups) run(ctx context.Context, submit Submit) {
@@ -147,7 +176,7 @@ func locateAll(ctx context.Context, submit Submit, batch []lookup) {
 	positions := result.(*call.LocatePartitionsResult).Positions
 	for _, one := range batch {
 		if located := positions[index[one.Position]]; located.Err == nil {
-			one.found(located.Located)
+			one.found(&located)
 		}
 	}
 }

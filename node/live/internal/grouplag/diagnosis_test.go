@@ -45,7 +45,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func inVirtualTime(t *testing.T, test func(*rig)) {
+func inVirtualTime(t *testing.T, test func(*rig)) { withConfig(t, func(*live.Config) {}, test) }
+
+func withConfig(t *testing.T, configure func(*live.Config), test func(*rig)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		process := memnet.New(func() time.Duration { return 0 }).Process("127.0.0.1")
@@ -59,6 +61,7 @@ func inVirtualTime(t *testing.T, test func(*rig)) {
 				r.backend = b
 				return live.Adapter{}
 			}
+			configure(cfg)
 		}})
 		r.client = must(client.New(client.Config{Addresses: []string{nodeAddress}, Dial: process.Dial}))
 		t.Cleanup(r.client.Close)

@@ -135,7 +135,7 @@ func (m *Machine) explain(l limit, p *partition, t *terms) string {
 	case limitWindow:
 		leased := int(p.leased())
 		text = fmt.Sprintf("a partition tracks at most %d messages: %d are leased, %d wait for their key and %d have "+
-			"failed attempts; acknowledge some or add partitions", t.maxWindow, leased, p.leases.Len()-leased, len(p.failed))
+			"failed attempts; acknowledge some", t.maxWindow, leased, p.leases.Len()-leased, len(p.failed))
 	case limitIsolation:
 		text = "after a crash or an expired lease, a member gets one message at a time; acknowledge or nack the leased ones"
 	}

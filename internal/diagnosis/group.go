@@ -394,7 +394,7 @@ func (g group) fallingBehind() *Diagnosis {
 	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
 		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."
 	} else if len(g.Members) >= len(g.Partitions) {
-		d.Advice = "Each partition has its own consumer already: add partitions, or speed up the handler."
+		d.Advice = allPartitionsBusy
 	}
 	return d
 }

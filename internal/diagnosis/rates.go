@@ -196,6 +196,14 @@ func (s *subject) isHeldUp(p *call.SubscriptionPartition) bool {
 	return p.Health.Unblocked || longest >= BehindAfter || (longest >= s.noticeAfter && p.Health.Completed == 0)
 }
 
+// beforeAddingPartitions goes with every suggestion to add partitions. It concerns all groups that read the topic.
+const beforeAddingPartitions = "Before you add partitions, run all Kafka consumers of the topic with " +
+	"auto.offset.reset=earliest, or they skip the first records of the new ones. Keys also move, so a key's new " +
+	"messages may be consumed before its older ones."
+
+const allPartitionsBusy = "Each partition has its own consumer already: speed up the handler, or add partitions and " +
+	"consumers. " + beforeAddingPartitions
+
 func (s *subject) speedAdvice(partitionsBehind int) string {
 	switch {
 	case s.isPush():
@@ -205,7 +213,7 @@ func (s *subject) speedAdvice(partitionsBehind int) string {
 	case partitionsBehind == 1 && len(s.Partitions) > 1:
 		return "Only one partition is behind: speed up the handler, or spread the keys more evenly."
 	case len(s.Description.Members) >= len(s.Partitions):
-		return "Each partition has its own consumer already: add partitions, or speed up the handler."
+		return allPartitionsBusy
 	}
 	return "Add consumers, or speed up the handler."
 }

@@ -222,7 +222,7 @@ func (s *subject) slowedByLimit() *Diagnosis {
 var limitAdvice = map[string]string{
 	"max_in_flight":            "Raise --limit if handlers are idle. Otherwise, add consumers or speed up the handler.",
 	"max_in_flight_per_member": "Raise --member-limit if handlers are idle. Otherwise, add consumers.",
-	"partition_window":         "Give the consumers smaller buffers, or add partitions.",
+	"partition_window":         "Give the consumers smaller buffers, or add partitions. " + beforeAddingPartitions,
 	"acked_ranges":             "Find out why that message is not acknowledged.",
 	"coordinator_state":        "Find out why that message is not acknowledged, or delete snapshots.",
 	"isolation":                "Messages go out one at a time after a crash or an expired lease. That ends by itself.",

@@ -249,6 +249,8 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	}
 	if err == nil && c.Partitions != nil {
 		p.std.Notef("adding partitions moves keys, so a key's new messages may be consumed before its older ones")
+		p.std.Notef("Kafka consumers with auto.offset.reset=latest skip the records that reach the new partitions " +
+			"before they do; tapedeck group reset with --partitions replays those")
 	}
 	if err == nil && c.Replicas != nil {
 		p.std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")

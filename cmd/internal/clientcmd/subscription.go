@@ -169,7 +169,7 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 			state = "behind"
 		}
 		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),
-			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), ago(x.GetRetentionLeft()), x.GetOwner(), state,
+			x.GetRedeliveries(), ago(x.GetOldestUnackedAge()), keptFor(x), x.GetOwner(), state,
 			partitionDiagnosis(s.GetDiagnosis(), x)})
 	}
 	mode := modeName(s.GetMode())
@@ -219,6 +219,14 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 			strings.Trim(fmt.Sprint(m.GetPartitions()), "[]"), finding, m.GetAddress(), m.GetPrincipal(), m.GetClientVersion()})
 	}
 	return p.table("MEMBER LAST-SEEN LEASED STATE PARTITIONS DIAGNOSIS ADDRESS PRINCIPAL CLIENT", rows)
+}
+
+// keptFor says how long retention keeps a partition's oldest unacknowledged message.
+func keptFor(p *tapedeckv1.SubscriptionPartition) string {
+	if left := p.GetSizeRetentionLeft(); left != nil {
+		return "~" + ago(left) + " (size limit)"
+	}
+	return ago(p.GetRetentionLeft())
 }
 
 // expires says when a subscription is deleted by itself.

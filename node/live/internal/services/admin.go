@@ -141,17 +141,17 @@ func (n admin) GetSubscription(
 	return out, nil
 }
 
-// retentionOf is the retention time of a subscription's topic; 0 if nobody needs it.
-func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (time.Duration, error) {
+// retentionOf is the retention of a subscription's topic; zero if nobody needs it.
+func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (retentionLimits, error) {
 	if !slices.ContainsFunc(r.Partitions, func(p call.SubscriptionPartition) bool { return p.OldestTime != 0 }) {
-		return 0, nil
+		return retentionLimits{}, nil
 	}
 	found, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher,
 		&call.ListTopics{IDs: &[]model.TopicID{r.Subscription.Topic}})
 	if err != nil || len(found.Topics) == 0 {
-		return 0, err
+		return retentionLimits{}, err
 	}
-	return found.Topics[0].Retention(), nil
+	return retentionOfTopic(&found.Topics[0]), nil
 }
 
 // ListSubscriptions implements AdminService.

@@ -363,7 +363,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 
 // fromGetSubscription; keep is the topic's retention, now this node's wall clock.
 func (d *Dispatcher) fromGetSubscription(
-	r *call.GetSubscriptionResult, keep time.Duration, now time.Time,
+	r *call.GetSubscriptionResult, keep retentionLimits, now time.Time,
 ) *tapedeckv1.GetSubscriptionResponse {
 	s := fromSubscription(&r.Subscription)
 	out := &tapedeckv1.GetSubscriptionResponse{
@@ -423,7 +423,10 @@ func (d *Dispatcher) fromGetSubscription(
 		if p.OldestTime != 0 {
 			age := max(0, now.Sub(time.Unix(0, int64(p.OldestTime))))
 			sp.OldestUnackedAge = durationpb.New(age)
-			sp.RetentionLeft = durationpb.New(max(0, keep-age))
+			sp.RetentionLeft = durationpb.New(max(0, keep.time-age))
+			if left, isSooner := keep.leftBySize(p, age, r.Description.Health.Window); isSooner {
+				sp.SizeRetentionLeft = durationpb.New(left)
+			}
 			if age >= out.GetOldestUnackedAge().AsDuration() {
 				out.OldestUnackedAge = sp.OldestUnackedAge
 			}

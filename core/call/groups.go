@@ -229,6 +229,8 @@ func groupDescriptionFields() tagged.Fields[any] {
 		tagged.List(6, consumerProtocol, compat.V6, consumers, codeConsumerDetails),
 		tagged.Each(7, judgingOutcomes, compat.V7, from(func(d *GroupDescription) []OffsetProgress { return d.Progress }),
 			func(p *OffsetProgress) *Advance { return &p.Long }, codeAdvance),
+		tagged.Value(8, judgingOutcomes, compat.V7,
+			from(func(d *GroupDescription) *GroupRestarts { return &d.Health.Restarts }), codeGroupRestarts),
 		groupLossesField())
 }
 

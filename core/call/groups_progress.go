@@ -15,6 +15,14 @@ type GroupHealth struct {
 	Now            model.Wall    // by the coordinator's clock
 	RebalancingFor time.Duration // since it was last stable or empty
 	Awaited        string        // the first member that the rebalance waits for, if any
+	Restarts       GroupRestarts // it needs cluster version 7
+}
+
+// GroupRestarts describes a group without any offset whose members keep leaving soon and being replaced. It is zero
+// until that has happened Repeated times.
+type GroupRestarts struct {
+	Count uint32
+	For   time.Duration // since the first of those members left
 }
 
 // Known reports whether the coordinator has filled in the facts.
@@ -61,6 +69,11 @@ func codeGroupHealth(c *wire.Codec, v *GroupHealth) {
 	wire.Int(c, &v.Now)
 	c.Duration(&v.RebalancingFor)
 	wire.String(c, &v.Awaited)
+}
+
+func codeGroupRestarts(c *wire.Codec, v *GroupRestarts) {
+	wire.Uint(c, &v.Count)
+	c.Duration(&v.For)
 }
 
 func codeOffsetProgress(c *wire.Codec, list *[]OffsetProgress) {

@@ -33,6 +33,7 @@ type progress struct {
 	awaited        string                             // since rebalanceStart, by a group of the consumer type
 	partitions     map[partitionID]*partitionProgress // a missing one has seen no consumer
 	uncommitted    map[partitionID]*partitionProgress // those that were assigned and have no offset
+	restarts       restarts
 }
 
 type partitionID struct {
@@ -143,9 +144,12 @@ func (g *consumerGroup) storedOffset(id partitionID) *call.GroupOffset {
 // observe follows a change of the group's state.
 func (g *consumerGroup) observe(h group.Host) {
 	p, now := &g.progress, h.Now()
+	isSameRound := p.started && p.round == g.round
 	if !p.started {
 		*p = progress{since: now, started: true}
-	} else if p.round == g.round {
+	}
+	g.observeRestarts(now)
+	if isSameRound {
 		return
 	}
 	p.round = g.round
@@ -261,6 +265,9 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 	if g.State.IsRebalancing() {
 		d.Health.RebalancingFor = now.Sub(g.progress.rebalanceStart)
 		d.Health.Awaited = g.awaited()
+	}
+	if compat.Active(h.Catalog()) >= compat.V7 {
+		d.Health.Restarts = g.progress.restarts.describe(now)
 	}
 	lastCommits := map[string]model.Mono{}         // by member
 	for _, record := range g.progress.partitions { // order: a maximum

@@ -57,6 +57,7 @@ func (g *consumerGroup) describeUncommitted(h group.Host, unchanged time.Duratio
 	}
 	slices.Sort(topics)
 	// Some healthy groups never commit. They cannot be told from one that hangs at its very first message.
+	// One that crashes there shows in its restarts.
 	shouldCommit := len(g.offsets) > 0
 	factsOf := func(id partitionID) (facts call.CommitProgress) {
 		record := records[id]

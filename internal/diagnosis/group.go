@@ -244,10 +244,32 @@ func (g group) endlessRebalance() *Diagnosis {
 	return d
 }
 
+// crashLoop needs no position, which a group lacks before its first commit. Any stored message may be waiting.
+func (g group) crashLoop() *Diagnosis {
+	restarts := g.Health.Restarts
+	if restarts.For < AlarmAfter {
+		return nil
+	}
+	for p := range GroupPartitions(g.GroupDescription) {
+		if p.Located == nil || p.HighWatermark <= p.LogStart {
+			continue
+		}
+		return &Diagnosis{Cause: Stuck, Topic: p.Topic, Duration: restarts.For,
+			Summary: fmt.Sprintf("The consumers of %s have restarted %d times in %s, and the group has committed nothing.",
+				p.Topic, restarts.Count, FormatDuration(restarts.For)),
+			Advice: "Read the consumer's log. With auto.offset.reset=latest, each restart skips the records " +
+				"that were published before it."}
+	}
+	return nil
+}
+
 // stopped judges whether messages wait while nothing is committed.
 func (g group) stopped() *Diagnosis {
 	if rebalance := g.endlessRebalance(); rebalance != nil {
 		return rebalance
+	}
+	if loop := g.crashLoop(); loop != nil {
+		return loop
 	}
 	if p, count := g.worst(GroupStuckAfter, g.stoppedFor()); count > 0 {
 		return g.stuck(p, count)

@@ -123,3 +123,26 @@ func TestMessagesThatNeedNoCommitAreNoAlarm(t *testing.T) {
 		})
 	}
 }
+
+func TestNewGroupThatKeepsCrashingIsStuck(t *testing.T) {
+	inVirtualTime(t, func(r *rig) {
+		r.publish(3)
+		crash := func() {
+			r.join()
+			time.Sleep(time.Second)
+			r.leave()
+			time.Sleep(20 * time.Second)
+		}
+		crash()
+		crash()
+		crash()
+		r.expect(unknown, false, "no committed offset")
+		crash()
+		r.expect(stuck, true, "The consumers of t have restarted 3 times")
+		r.expectMetric(`{cause="stuck",group="g",node="n1"} 1`)
+		r.join()
+		r.expect(stuck, true, "restarted 4 times")
+		r.commit(3)
+		r.expect(ok, false, "No message is waiting.")
+	})
+}

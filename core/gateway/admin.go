@@ -133,7 +133,7 @@ func (g *Gateway) describePartition(st *call.PartitionStatus, p model.Partition,
 		st.AtRisk = st.AtRisk && old.Node == gr.Change.Add.Node || len(gr.Replicas) < int(t.Settings.Replicas)
 	}
 	st.AtRisk = st.AtRisk || gr.Lost(cat.Nodes())
-	st.LacksSpace = lacksSpace(g, gr)
+	st.LacksSpace = lacksSpace(g.h, g.node, gr)
 	for _, r := range gr.Replicas {
 		st.Replicas = append(st.Replicas, r.Node)
 		st.AtRisk = st.AtRisk || !g.serves(r.Node) || g.h.DiskLow(r.Node)
@@ -280,7 +280,7 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 		}
 	}
 	for _, gr := range groups {
-		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID], LacksSpace: lacksSpace(g, gr)}
+		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID], LacksSpace: lacksSpace(g.h, g.node, gr)}
 		if l, ok := local[gr.ID]; ok {
 			st.Leader, st.Term, st.Complete = l.Leader, l.Term, l.Complete
 		}

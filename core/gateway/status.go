@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -42,18 +43,19 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 }
 
 // lacksSpace reports whether a partition has a quorum, but none without a low disk.
-func lacksSpace(g *Gateway, group *model.Group) bool {
-	isLow := func(r model.Replica) bool { return g.h.DiskLow(r.Node) }
+func lacksSpace(h Host, node host.Node, group *model.Group) bool {
+	isLow := func(r model.Replica) bool { return h.DiskLow(r.Node) }
 	if group.Kind != model.GroupPartition || !slices.ContainsFunc(group.Replicas, isLow) {
 		return false
 	}
-	if t, ok := g.h.Catalog().TopicByID(group.Topic); !ok || t.HoldsChunks() {
+	if t, ok := h.Catalog().TopicByID(group.Topic); !ok || t.HoldsChunks() {
 		return false // compaction may use a low disk
 	}
 	runs := func(r model.Replica) bool {
 		// The leader may reach a node that this one cannot.
 		isCutOff := func(l call.Link) bool { return l.A == r.Node || l.B == r.Node }
-		return g.serves(r.Node) || slices.ContainsFunc(g.node.CutLinks(), isCutOff)
+		serves := h.Up(r.Node) && h.Reachable(r.Node)
+		return serves || slices.ContainsFunc(node.CutLinks(), isCutOff)
 	}
 	hasSpace := func(r model.Replica) bool { return runs(r) && !isLow(r) }
 	return group.GoesOnWithout(0, runs) && !group.GoesOnWithout(0, hasSpace)

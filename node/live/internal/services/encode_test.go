@@ -71,7 +71,8 @@ func TestADeadLetterThatWaitsIsThePartitionsState(t *testing.T) {
 	both := waits
 	both.Err = model.Errorf(model.Unavailable, "no leader")
 	got := n.fromGetSubscription(&call.GetSubscriptionResult{
-		Partitions: []call.SubscriptionPartition{{}, waits, both}}, retentionLimits{time: time.Hour}, time.Unix(0, 0)).GetPartitions()
+		Partitions: []call.SubscriptionPartition{{}, waits, both}},
+		retentionLimits{time: time.Hour}, time.Unix(0, 0)).GetPartitions()
 	if got[0].GetError() != nil || got[1].GetLag() != 3 || got[1].GetError().GetMessage() != "waits: for dead" ||
 		got[1].GetError().GetCode() != int32(connect.CodeFailedPrecondition) ||
 		got[2].GetError().GetMessage() != "no leader" {

@@ -161,7 +161,7 @@ func TestTheDiagnosisNamesOnlyCommandsThatExist(t *testing.T) {
 	s := shell{t, "127.0.0.1:1"} // help makes no request
 	flags := s.ok("", "subscription update --help") + s.ok("", "subscription skip --help") +
 		s.ok("", "subscription pause --help") + s.ok("", "subscription create --help") +
-		s.ok("", "topic update --help")
+		s.ok("", "topic update --help") + s.ok("", "quota set --help")
 	files, _ := filepath.Glob("../../internal/diagnosis/*.go")
 	named := 0
 	for _, name := range files {

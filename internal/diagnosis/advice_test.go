@@ -38,3 +38,39 @@ func TestTheAdviceToAddPartitionsIsSafe(t *testing.T) {
 		}
 	}
 }
+
+func TestMoreConsumersAreNoRemedyForAHotKeyOrAHungHandler(t *testing.T) {
+	hotKey := slowSample()
+	hotKey.Subscription.Settings.Mode, hotKey.Subscription.Settings.KeyOrdered = model.ModeShared, true
+	hotKey.Description.Members = []call.MemberState{{ID: "busy", Leased: 1}, {ID: "idle"}}
+
+	hung := slowSample()
+	hung.Subscription.Settings.Mode = model.ModeShared
+	hung.Partitions[0] = *hung.p
+	hung.Partitions[0].Partition = 0
+	hung.runs(2 * time.Minute)
+
+	hungGroup := slowGroup()
+	hungGroup.Partitions[0].Progress.UnchangedFor = 2 * time.Minute
+
+	for want, d := range map[string]Diagnosis{
+		"Some consumers are idle, so more will not help":                    Of(&hotKey.GetSubscriptionResult),
+		"running for 2m on worker-7. If its log shows that it hangs":        Of(&hung.GetSubscriptionResult),
+		"no commit for 2m on mail-1 at /10.0.0.7. If its log shows that it": OfGroup(hungGroup),
+	} {
+		if d.Cause != TooSlow || !strings.Contains(d.Advice, want) {
+			t.Errorf("want %q, got %v: %s", want, d.Cause, d.Advice)
+		}
+	}
+}
+
+func TestOnlyARecentThrottleExplainsABacklog(t *testing.T) {
+	slow, stuck := OfGroup(slowGroup()), OfGroup(stuckGroup())
+	recent, old := Throttle{Principal: "alice", Age: time.Second}, Throttle{Principal: "alice", Age: time.Minute}
+	if d := recent.Amend(slow); d.Cause != Limit || !d.Alarm || !strings.Contains(d.Advice, "quota set") {
+		t.Errorf("got %+v", d)
+	}
+	if old.Amend(slow) != slow || recent.Amend(stuck) != stuck {
+		t.Error("a throttle explains too much")
+	}
+}

@@ -14,7 +14,7 @@
 //
 // A diagnosis states only what is known. It suggests a skip only for a message that is known to be the cause.
 //
-// A Refusal amends the result for the API. It changes no alarm.
+// A Refusal or a Throttle amends the result for the API. Neither changes an alarm.
 //
 // Summaries quote the errors of handlers. The gateway has already removed those that the caller may not see.
 package diagnosis

@@ -418,6 +418,11 @@ func (g group) fallingBehind() *Diagnosis {
 	} else if len(g.Members) >= len(g.Partitions) {
 		d.Advice = allPartitionsBusy
 	}
+	// The rates end with the last commit, so they stay the same while a handler hangs.
+	if p, count := g.worst(AlarmAfter, g.stoppedFor()); count > 0 {
+		d.Advice = fmt.Sprintf("Partition %d of %s has had no commit for %s%s. %s%s", p.Partition, p.Topic,
+			FormatDuration(g.uncommittedFor(p)), on(model.MemberID(g.describeMember(p.Member))), unlessItHangs, d.Advice)
+	}
 	return d
 }
 

@@ -33,5 +33,5 @@ func ofLosses(l call.LostMessages, handled, scope string) *Diagnosis {
 		Summary: fmt.Sprintf("Retention deleted messages %s ago that were not %s (%s %s).",
 			FormatDuration(l.LastAgo), handled, formatBound(l.Count, l.AtMost), scope),
 		Advice: "The nodes' logs have the offsets, if the messages can be published again. To prevent more losses, " +
-			"raise the topic's --retention or --retention-bytes, or add consumers."}
+			"raise the topic's --retention or --retention-bytes, and find out why the backlog got so old."}
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,8 +121,16 @@ func (s *subject) fallingBehind() *Diagnosis {
 	if !t.isBad(s.stuckAfter) {
 		return nil
 	}
-	return cmp.Or(s.limited(), s.tooSlow(t))
+	d := cmp.Or(s.limited(), s.tooSlow(t))
+	// A handler that hangs looks like a slow consumer until stuck_after has passed.
+	if long := s.running(); long != nil && long.Duration >= BehindAfter {
+		d.Advice = long.Summary + " " + unlessItHangs + d.Advice
+	}
+	return d
 }
+
+// unlessItHangs follows a sentence about one consumer, and precedes the advice for a slow one.
+const unlessItHangs = "If its log shows that it hangs, restart that consumer. Otherwise: "
 
 func (s *subject) overdue() *Diagnosis {
 	if !s.isOverdue() {
@@ -204,10 +213,18 @@ const beforeAddingPartitions = "Before you add partitions, run all Kafka consume
 const allPartitionsBusy = "Each partition has its own consumer already: speed up the handler, or add partitions and " +
 	"consumers. " + beforeAddingPartitions
 
+func (s *subject) hasIdleMember() bool {
+	return slices.ContainsFunc(s.Description.Members, func(m call.MemberState) bool { return m.Leased == 0 })
+}
+
 func (s *subject) speedAdvice(partitionsBehind int) string {
 	switch {
 	case s.isPush():
 		return "Speed up the endpoint, or raise --push-concurrency."
+	case s.settings.KeyOrdered && s.hasIdleMember():
+		return "Some consumers are idle, so more will not help: speed up the handler, or spread the keys more evenly."
+	case s.settings.KeyOrdered:
+		return "Speed up the handler. More consumers help only if the backlog has many keys."
 	case s.isShared():
 		return "Add consumers, or speed up the handler."
 	case partitionsBehind == 1 && len(s.Partitions) > 1:

@@ -188,7 +188,7 @@ func (s *subject) stoppedByLimit() *Diagnosis {
 		if p.Obstacle.Kind != call.ObstacleLimit || backlogOf(p) <= p.Leased {
 			continue
 		}
-		d := &Diagnosis{Cause: Limit, Advice: limitAdvice[p.Obstacle.Limit],
+		d := &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(p.Obstacle.Limit),
 			Summary: fmt.Sprintf("The limit %s holds back partition %d", p.Obstacle.Limit, p.Partition)}
 		if p.Obstacle.Limit == "acked_ranges" || p.Obstacle.Limit == "coordinator_state" {
 			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
@@ -215,17 +215,25 @@ func (s *subject) slowedByLimit() *Diagnosis {
 	default:
 		return nil
 	}
-	return &Diagnosis{Cause: Limit, Advice: limitAdvice[name],
+	return &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(name),
 		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(s.leased))}
 }
 
+func (s *subject) adviseOnLimit(name string) string {
+	switch name {
+	case "max_in_flight":
+		return "Raise --limit if handlers are idle. Otherwise: " + s.speedAdvice(len(s.Partitions))
+	case "max_in_flight_per_member":
+		return "Raise --member-limit if handlers are idle. Otherwise: " + s.speedAdvice(len(s.Partitions))
+	}
+	return limitAdvice[name]
+}
+
 var limitAdvice = map[string]string{
-	"max_in_flight":            "Raise --limit if handlers are idle. Otherwise, add consumers or speed up the handler.",
-	"max_in_flight_per_member": "Raise --member-limit if handlers are idle. Otherwise, add consumers.",
-	"partition_window":         "Give the consumers smaller buffers, or add partitions. " + beforeAddingPartitions,
-	"acked_ranges":             "Find out why that message is not acknowledged.",
-	"coordinator_state":        "Find out why that message is not acknowledged, or delete snapshots.",
-	"isolation":                "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
+	"partition_window":  "Give the consumers smaller buffers, or add partitions. " + beforeAddingPartitions,
+	"acked_ranges":      "Find out why that message is not acknowledged.",
+	"coordinator_state": "Find out why that message is not acknowledged, or delete snapshots.",
+	"isolation":         "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
 }
 
 func (s *subject) unknown() *Diagnosis {

@@ -953,7 +953,9 @@ type ConsumerRefusal struct {
 	Subscription string `protobuf:"bytes,10,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	PubsubName   string `protobuf:"bytes,11,opt,name=pubsub_name,json=pubsubName,proto3" json:"pubsub_name,omitempty"`
 	// True if the reason concerns the Kafka group, and not one topic or subscription.
-	AboutGroup    bool `protobuf:"varint,12,opt,name=about_group,json=aboutGroup,proto3" json:"about_group,omitempty"`
+	AboutGroup bool `protobuf:"varint,12,opt,name=about_group,json=aboutGroup,proto3" json:"about_group,omitempty"`
+	// True if a quota has only delayed a read. Only GetCluster lists such entries.
+	Throttled     bool `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1072,6 +1074,13 @@ func (x *ConsumerRefusal) GetAboutGroup() bool {
 	return false
 }
 
+func (x *ConsumerRefusal) GetThrottled() bool {
+	if x != nil {
+		return x.Throttled
+	}
+	return false
+}
+
 var File_tapedeck_v1_delivery_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_delivery_proto_rawDesc = "" +
@@ -1142,7 +1151,7 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\x05state\x18\x01 \x01(\x0e2\x19.tapedeck.v1.BreakerStateR\x05state\x124\n" +
 	"\bopen_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aopenFor\x12=\n" +
 	"\rnext_probe_in\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnextProbeIn\x12*\n" +
-	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeft\"\xf1\x02\n" +
+	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeft\"\x8f\x03\n" +
 	"\x0fConsumerRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12+\n" +
 	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
@@ -1158,7 +1167,8 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\vpubsub_name\x18\v \x01(\tR\n" +
 	"pubsubName\x12\x1f\n" +
 	"\vabout_group\x18\f \x01(\bR\n" +
-	"aboutGroup*\xf9\x03\n" +
+	"aboutGroup\x12\x1c\n" +
+	"\tthrottled\x18\r \x01(\bR\tthrottled*\xf9\x03\n" +
 	"\x0eDiagnosisCause\x12\x1f\n" +
 	"\x1bDIAGNOSIS_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DIAGNOSIS_CAUSE_OK\x10\x01\x12\x1f\n" +

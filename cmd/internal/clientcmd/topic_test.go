@@ -30,3 +30,14 @@ func TestTopicGetNamesKafkaKeysWithoutEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicGetStartsWithTheRiskToDurability(t *testing.T) {
+	var out strings.Builder
+	topic := &tapedeckv1.GetTopicResponse{Durability: &tapedeckv1.Durability{AtRisk: true}}
+	if err := describeTopic(newPrinter(&cli.Stdio{Out: &out}, false), topic); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`durability +AT RISK: .*; with all of them healthy: acknowledged`).MatchString(out.String()) {
+		t.Errorf("got:\n%s", &out)
+	}
+}

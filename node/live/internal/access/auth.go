@@ -76,6 +76,9 @@ type session struct {
 	file    *builtinTokens // that holds the token, if any
 }
 
+// Remote returns the client's address.
+func (s *session) Remote() string { return s.remote }
+
 type sessionKey struct{}
 
 // SessionOf returns nil for the node's own calls, and if authentication is off.

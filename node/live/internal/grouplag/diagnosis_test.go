@@ -1,6 +1,7 @@
 package grouplag_test
 
 import (
+	"context"
 	"math"
 	"strings"
 	"testing"
@@ -25,14 +26,18 @@ const (
 	tooSlow    = tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_TOO_SLOW
 
 	nodeAddress = "127.0.0.1:1" // in the test's in-memory network
+	adminToken  = "admin-token-for-tests-0123456789abcdef"
 )
 
 // rig is a node in virtual time, with the group g and the topic t, which has one partition.
 type rig struct {
 	t       *testing.T
 	client  *client.Client
+	connect func(token string) *client.Client
 	backend live.Backend
-	member  call.GroupMemberRef // without a Member, the consumer assigns its own partition
+	caller  func() context.Context // of the backend's calls
+	host    string                 // of new members
+	member  call.GroupMemberRef    // without a Member, the consumer assigns its own partition
 
 	published, committed int
 	assignment           []byte // nil: partition 0
@@ -52,7 +57,7 @@ func withConfig(t *testing.T, configure func(*live.Config), test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		process := memnet.New(func() time.Duration { return 0 }).Process("127.0.0.1")
 		t.Cleanup(process.Kill)
-		r := &rig{t: t, member: nonmember()}
+		r := &rig{t: t, caller: t.Context, member: nonmember(), host: "/10.0.0.7"}
 		livetest.StartWith(t, 1, livetest.Options{Configure: func(cfg *live.Config) {
 			cfg.Peers[0].Address = nodeAddress
 			cfg.Listener = process.Listen("1")
@@ -63,8 +68,12 @@ func withConfig(t *testing.T, configure func(*live.Config), test func(*rig)) {
 			}
 			configure(cfg)
 		}})
-		r.client = must(client.New(client.Config{Addresses: []string{nodeAddress}, Dial: process.Dial}))
-		t.Cleanup(r.client.Close)
+		r.connect = func(token string) *client.Client {
+			c := must(client.New(client.Config{Addresses: []string{nodeAddress}, Dial: process.Dial, Token: token}))
+			t.Cleanup(c.Close)
+			return c
+		}
+		r.client = r.connect(adminToken)
 		must(r.client.CreateTopic(t.Context(), &tapedeckv1.CreateTopicRequest{Name: "t", Partitions: 1, Replicas: 1}))
 		test(r)
 	})
@@ -76,7 +85,7 @@ func nonmember() call.GroupMemberRef {
 
 func (r *rig) call(c call.Client) call.ClientResult {
 	r.t.Helper()
-	result, err := r.backend.Call(r.t.Context(), c, call.MaxGroupWait)
+	result, err := r.backend.Call(r.caller(), c, call.MaxGroupWait)
 	if err != nil {
 		r.t.Fatalf("%T: %v", c, err)
 	}
@@ -85,7 +94,7 @@ func (r *rig) call(c call.Client) call.ClientResult {
 
 // startJoin returns the request of a new member, whose session outlasts the test.
 func (r *rig) startJoin() *call.JoinGroup {
-	join := &call.JoinGroup{GroupMemberRef: nonmember(), ClientID: "mail", Host: "/10.0.0.7", ProtocolType: "consumer",
+	join := &call.JoinGroup{GroupMemberRef: nonmember(), ClientID: "mail", Host: r.host, ProtocolType: "consumer",
 		SessionTimeout: 30 * time.Minute, RebalanceTimeout: 5 * time.Minute,
 		Protocols: []call.NamedBytes{{Name: "range", Data: []byte{0, 0, 0, 0, 0, 1, 0, 1, 't'}}}}
 	join.Member = r.call(join).(*call.GroupJoined).Member

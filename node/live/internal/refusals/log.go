@@ -31,7 +31,7 @@ const (
 type Cause struct {
 	Reason                                 string
 	Group, Topic, Subscription, PubSubName string
-	AboutGroup                             bool
+	AboutGroup, Throttled                  bool
 }
 
 type key struct {
@@ -163,6 +163,7 @@ func (l *Log) List() (list []*tapedeckv1.ConsumerRefusal) {
 			Reason: k.Reason, AboutGroup: k.AboutGroup, Age: durationpb.New(now.Sub(e.last)), Count: e.count, Node: l.node,
 			Address: e.client.Address, Principal: e.client.Principal, ClientVersion: e.client.Version,
 			Group: k.Group, Topic: k.Topic, Subscription: k.Subscription, PubsubName: k.PubSubName,
+			Throttled: k.Throttled,
 		})
 	}
 	return list

@@ -2,6 +2,7 @@ package refusals
 
 import (
 	"cmp"
+	"net"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -30,6 +32,8 @@ func OfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscription) []
 	ref, group := s.Ref(), clean(s.Settings.ShareGroup)
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool {
 		switch {
+		case r.GetThrottled():
+			return false
 		case r.GetAge().AsDuration() > lifetime: // it concerns an earlier subscription of this name
 			return false
 		case IsForUnknownName(r):
@@ -37,6 +41,24 @@ func OfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscription) []
 			return s.Alias == "" && id != "" && (s.Name == id || s.Name == project+"."+id)
 		}
 		return r.GetSubscription() == ref || (r.GetAboutGroup() && group != "" && r.GetGroup() == group)
+	})
+}
+
+// ThrottlesOfSubscription returns the latest pulls of a subscription that a quota has throttled.
+func ThrottlesOfSubscription(all []*tapedeckv1.ConsumerRefusal, ref string) []*tapedeckv1.ConsumerRefusal {
+	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool { return r.GetThrottled() && r.GetSubscription() == ref })
+}
+
+// ThrottlesOfGroup returns the latest throttled reads of a group's topics from its members' hosts. A fetch does not
+// name its group.
+func ThrottlesOfGroup(all []*tapedeckv1.ConsumerRefusal, d *call.GroupDescription) []*tapedeckv1.ConsumerRefusal {
+	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool {
+		host, _, _ := net.SplitHostPort(r.GetAddress())
+		isOnHost := func(m call.GroupMember) bool { return m.Host == host }
+		isOfTopic := func(p call.GroupPartition) bool { return p.Topic == r.GetTopic() }
+		isOfShare := func(s call.ShareSubscription) bool { return s.Ref == r.GetSubscription() }
+		isRead := slices.ContainsFunc(d.Partitions, isOfTopic) || slices.ContainsFunc(d.Subscriptions, isOfShare)
+		return r.GetThrottled() && isRead && slices.ContainsFunc(d.Members, isOnHost)
 	})
 }
 

@@ -79,9 +79,18 @@ func (d *Dispatcher) Call(ctx context.Context, c call.Client, wait time.Duration
 		return nil, err
 	}
 	if d.Intercept == nil {
-		return d.Guard.Ask(ctx, c, wait)
+		return d.askGuard(ctx, c, wait)
 	}
-	return d.Intercept(ctx, c, func() (call.ClientResult, *model.Error) { return d.Guard.Ask(ctx, c, wait) })
+	return d.Intercept(ctx, c, func() (call.ClientResult, *model.Error) { return d.askGuard(ctx, c, wait) })
+}
+
+func (d *Dispatcher) askGuard(ctx context.Context, c call.Client, wait time.Duration,
+) (call.ClientResult, *model.Error) {
+	result, err := d.Guard.Ask(ctx, c, wait)
+	if err != nil && err.Field == consumeQuota {
+		d.recordThrottle(ctx, c, err)
+	}
+	return result, err
 }
 
 // askFor is Call for a call whose answer is of type T.

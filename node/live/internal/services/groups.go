@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
+	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 )
 
 const maxGroupPage = 100
@@ -84,7 +85,9 @@ func (s groupService) describeGroup(ctx context.Context, d *call.GroupDescriptio
 	if d.Type == call.GroupShare {
 		found = diagnosis.OfShareGroup(d, s.shareSubscriptions(ctx, d))
 	}
-	list, newest := s.dispatcher.groupRefusals(ctx, d.Name)
+	all := s.dispatcher.allRefusals(ctx)
+	found = withThrottle(found, refusals.ThrottlesOfGroup(all, d))
+	list, newest := s.dispatcher.visibleRefusals(ctx, refusals.OfGroup(all, d.Name))
 	if newest != nil {
 		found = newest.AmendGroup(found, d)
 	}

@@ -72,11 +72,11 @@ func (d *Dispatcher) allRefusals(ctx context.Context) []*tapedeckv1.ConsumerRefu
 	return slices.Concat(d.peerRefusals.List(ctx, d.fetchRefusals), d.Refusals.List())
 }
 
-// fetchRefusals asks the other nodes, unless the cluster has only native clients.
+// fetchRefusals asks the other nodes, unless the cluster has only native clients and no quotas.
 func (d *Dispatcher) fetchRefusals() []*tapedeckv1.ConsumerRefusal {
 	ctx, cancel := context.WithTimeout(d.Engine.Context(), refusalsTimeout)
 	defer cancel()
-	if !d.ServesPubSub && !d.clusterServesKafka(ctx) {
+	if !d.ServesPubSub && !d.Guard.Enabled() && !d.clusterServesKafka(ctx) {
 		return nil
 	}
 	result, err := d.Engine.Submit(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
@@ -141,11 +141,18 @@ func (d *Dispatcher) visibleRefusals(ctx context.Context, selected []*tapedeckv1
 func (d *Dispatcher) describeRefusals(
 	ctx context.Context, r *call.GetSubscriptionResult, out *tapedeckv1.GetSubscriptionResponse,
 ) {
-	list, newest := d.visibleRefusals(ctx, refusals.OfSubscription(d.allRefusals(ctx), &r.Subscription))
-	if newest != nil {
-		out.Refusals = list
-		out.Diagnosis = fromDiagnosis(newest.AmendSubscription(diagnosis.Of(r), r))
+	all := d.allRefusals(ctx)
+	list, newest := d.visibleRefusals(ctx, refusals.OfSubscription(all, &r.Subscription))
+	throttles := refusals.ThrottlesOfSubscription(all, r.Subscription.Ref())
+	if newest == nil && len(throttles) == 0 {
+		return
 	}
+	found := withThrottle(diagnosis.Of(r), throttles)
+	if newest != nil {
+		found = newest.AmendSubscription(found, r)
+	}
+	out.Refusals = list
+	out.Diagnosis = fromDiagnosis(found)
 }
 
 // groupRefusals is visibleRefusals for a group that the caller may see. It need not exist.

@@ -197,7 +197,8 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
         loss={({ partitions, replicas, ...changes }) =>
           [
             ...cleanupLosses(topic, changes),
-            (partitions ?? 0) > topic.partitions.length && "Change which partition each key maps to. Kafka consumers with auto.offset.reset=latest skip the first records of the new partitions.",
+            (partitions ?? 0) > topic.partitions.length &&
+              "Change which partition each key maps to. Kafka consumers with auto.offset.reset=latest skip the first records of the new partitions.",
             (replicas ?? Infinity) < topic.replicas && "Survive fewer node failures.",
           ]
             .filter(Boolean)

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"io"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -138,7 +139,10 @@ func TestIntegrationStatusNamesEveryNodeWhoseObjectStoreFails(t *testing.T) {
 				}
 				c.ObjectStore = failingStore{store, &reads, &writes}
 			})[0]
-			n1.await("cluster wait --json", `"withoutObjectStore":[]`)
+			awaitTrue(t, "the store works", func() bool {
+				markers, _ := filepath.Glob(filepath.Join(dir, "*", "marker"))
+				return len(markers) > 0 && !strings.Contains(n1.ok("", "cluster status"), "OBJECT STORE")
+			})
 			reads.Store(failsReads)
 			writes.Store(true)
 			n1.await("cluster status", "OBJECT STORE  it fails on n1, n2, n3")

@@ -141,17 +141,17 @@ func (n admin) GetSubscription(
 	return out, nil
 }
 
-// retentionOf is the retention time of a subscription's topic; 0 if nobody needs it.
-func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (time.Duration, error) {
+// retentionOf is the retention of a subscription's topic; zero if nobody needs it.
+func (n admin) retentionOf(ctx context.Context, r *call.GetSubscriptionResult) (retentionLimits, error) {
 	if !slices.ContainsFunc(r.Partitions, func(p call.SubscriptionPartition) bool { return p.OldestTime != 0 }) {
-		return 0, nil
+		return retentionLimits{}, nil
 	}
 	found, err := askFor[*call.ListTopicsResult](ctx, n.Dispatcher,
 		&call.ListTopics{IDs: &[]model.TopicID{r.Subscription.Topic}})
 	if err != nil || len(found.Topics) == 0 {
-		return 0, err
+		return retentionLimits{}, err
 	}
-	return found.Topics[0].Retention(), nil
+	return retentionOfTopic(&found.Topics[0]), nil
 }
 
 // ListSubscriptions implements AdminService.
@@ -222,14 +222,12 @@ func (n admin) GetCluster(
 	// The names come from this node's copy of the catalog, which is there during an outage too.
 	names := make(chan map[model.TopicID]string, 1)
 	var topics map[model.TopicID]string
-	found := make(chan groupConditions, 1)
-	var conditions groupConditions
-	var unfit atomic.Bool
+	found := make(chan clusterConditions, 1)
+	var conditions clusterConditions
 	var losses atomic.Uint32
 	var access atomic.Pointer[accessStatus]
 	access.Store(&accessStatus{})
 	if n.Engine.Inspect(ctx, func(shard *core.Shard) {
-		unfit.Store(shard.Load().Unfit)
 		losses.Store(uint32(new(shard.Recovery()).RecoveredGroups()))
 		access.Store(accessStatusOf(shard))
 		names <- topicNames(shard.Catalog())
@@ -239,8 +237,7 @@ func (n admin) GetCluster(
 		conditions = <-found
 	}
 	view := fromCluster(r, topics)
-	conditions.mark(view.GetGroups())
-	view.ObjectStoreUnusable = unfit.Load()
+	conditions.mark(view)
 	view.RecoveryLosses = losses.Load()
 	view.AccessSuspended = access.Load().suspended
 	view.AccessCurrentTime = wall(access.Load().currentAt)

@@ -18,9 +18,10 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	isHealthy := func(other *Member) bool { return !other.isFailing() }
 	hasHealthy := slices.ContainsFunc(m.members, isHealthy) || slices.ContainsFunc(m.stopping, isHealthy)
 	limit := int(m.cfg.Settings.MaxAttempts)
-	isLastAttempt := limit > 0 && max(msg.failures, msg.Attempt)+1 >= limit
+	attempts := max(msg.failures, msg.Attempt)
+	isLastAttempt := limit > 0 && attempts+1 >= limit
 	yieldsRetry := w.isFailing() && hasHealthy && (isLastAttempt || !w.streak.hasEnded(m.cfg.Now()))
-	if w.isBroken || (msg.failures > 0 && yieldsRetry) {
+	if w.isBroken || (attempts > 0 && yieldsRetry) {
 		return false
 	}
 	// One of Google's subscribers that has a call may be stopping, and would nack it.

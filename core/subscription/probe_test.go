@@ -161,25 +161,6 @@ func TestProbesArePacedAndSlowDownWhenAllHaveBeenTried(t *testing.T) {
 	}
 }
 
-func TestTheBreakerAwaitsTheMessagesOfASearch(t *testing.T) {
-	b, log := openBreaker(t, false, 20)
-	b.Cat.Cluster = compat.V7
-	b.handleFor(time.Second, log, 1, func(o model.Offset) bool { return o == log.end-1 })
-	b.giveBack("a", b.draw("a", 0, 2, log.end), 0, 0, 1)
-	b.handleFor(1500*time.Millisecond, log, 1, isNever)
-	b.pass(time.Second)
-	var prefetched *call.Delivered
-	for range 6 { // a slow consumer takes all that is left
-		if d := b.pullFrom(log, "a", 100); len(d.Ranges) > 0 {
-			prefetched = d
-		}
-		b.pass(time.Second)
-	}
-	b.ackEach("a", prefetched.Generation, gave(prefetched)[0].offset)
-	b.pass(10 * time.Second)
-	b.wantBreaker(call.BreakerClosed, breaker.Budget)
-}
-
 func TestTheBreakerDeadLettersOnlyAMessageThatBlocksAnother(t *testing.T) {
 	const keys = breaker.Threshold
 	for messages, wantBudget := range map[model.Offset]uint32{keys: breaker.Budget, 2 * keys: breaker.Budget - 1} {

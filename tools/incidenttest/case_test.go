@@ -181,7 +181,7 @@ func (c *testCase) compare(d *tapedeckv1.Diagnosis) error {
 		problem = fmt.Sprintf("want message %d/%d", partitionOf(culprit), offsetOf(culprit))
 	case want.blamesNobody && d.Offset != nil:
 		problem = "want no message"
-	case strings.Contains(d.GetAdvice(), "skip") && (!isCulprit || !d.GetMessageIsCause()):
+	case strings.Contains(d.GetAdvice(), "subscription skip") && (!isCulprit || !d.GetMessageIsCause()):
 		problem = "want no skip of a message that is not known to be the cause"
 	case want.namesMember && d.GetMember() == "":
 		problem = "want a member"

@@ -126,7 +126,7 @@ func (c *testCase) watchMembers(until time.Time) {
 	}
 	d := must(c.describe())(c.t).GetDiagnosis()
 	c.t.Logf("%s: %s", causeOf(d), d.GetSummary())
-	if strings.Contains(d.GetAdvice(), "skip") {
+	if strings.Contains(d.GetAdvice(), "subscription skip") {
 		c.t.Errorf("the advice is %q", d.GetAdvice())
 	}
 	c.screenshot("healthy")

@@ -330,3 +330,25 @@ func TestNodesThatShareNothingReachEachOther(t *testing.T) {
 		}
 	}
 }
+
+// Heartbeats would keep two nodes from greeting each other again, and their link would count as cut for good.
+func TestALateHelloDoesNotLeaveAMemberEmpty(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.until("a founding everywhere", func() bool { return len(r.founded()) == 3 })
+	r.run(5 * time.Second)
+	for _, id := range r.names {
+		for _, p := range r.nodes[id].s.peers.all {
+			p.empty = true
+			p.cluster = 0
+		}
+	}
+	r.run(30 * time.Second)
+	for _, id := range r.names {
+		for _, p := range r.nodes[id].s.peers.all {
+			if p.empty {
+				t.Errorf("%s takes %s for empty", id, p.node.ID)
+			}
+		}
+	}
+}

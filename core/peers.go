@@ -323,7 +323,8 @@ func (s *Shard) hello() {
 		if known && !lost {
 			due, next = !p.liveness.HeardWithin(s.now.Mono, reachableFor/2), reachableFor/4
 			due = due || p.versions.Prepared < s.upgrade.Advertisement().Prepared
-			due = due || s.fitness.unfit || s.unfit(p.node.ID) // hellos can be lost or reordered
+			// Only a hello says that these have ended, and hellos can be lost or reordered.
+			due = due || s.fitness.unfit || s.unfit(p.node.ID) || p.empty
 		}
 		if due && p.absent && !lost {
 			// The metadata leader's heartbeats find it when it returns.

@@ -241,7 +241,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 			break
 		}
 		if st.shared() { // a pull passes the other messages, so that a member learns of them
-			m.passDeletedLetter(h, st, a.source, interval{b.offset, min(b.offset+1, b.trouble.Start)})
+			m.passDeletedLetters(h, st, a.source, b.trouble.Start)
 		} else {
 			m.propose(h, &skipCommand{id: st.id, to: []place{{a.source, b.trouble.Start}}})
 		}

@@ -68,3 +68,20 @@ func (m *Machine) passDeletedLetter(h host.Group, st *subscription, n model.Part
 	gap := pass{n, st.partitions[n].fence, deleted}
 	m.propose(h, &passCommand{skip: skipCommand{id: st.id}, passes: []pass{gap}, limit: m.aheadLimit(h)})
 }
+
+// passDeletedLetters takes the messages below a log's start as acked that were to become dead letters. Thousands can
+// wait for a dead-letter topic until retention deletes them, and they hold up the later ones.
+func (m *Machine) passDeletedLetters(h host.Group, st *subscription, n model.Partition, start model.Offset) {
+	part, t := &st.partitions[n], m.terms(h, st.id)
+	var deleted intervals
+	for i := range part.failed[:part.failedAt(start)] {
+		if f := &part.failed[i]; f.exhausted(t.attempts) {
+			deleted.push(f.offset)
+		}
+	}
+	c := &passCommand{skip: skipCommand{id: st.id}, limit: m.aheadLimit(h)}
+	for _, x := range deleted {
+		c.passes = append(c.passes, pass{n, part.fence, x})
+	}
+	m.propose(h, c)
+}

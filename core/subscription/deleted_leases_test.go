@@ -55,3 +55,17 @@ func TestADeletedDeadLetterEndsNoOtherLease(t *testing.T) {
 	}
 	c.wantGave(c.draw("c", 0, 3, 3, keys...))
 }
+
+func TestDeletedDeadLettersArePassedTogether(t *testing.T) {
+	const messages = 100
+	c := newCemetery(t, 1)
+	c.settings.Mode = model.ModeShared
+	c.create()
+	failing := c.draw("c", 0, messages, messages)
+	c.start = messages
+	c.giveBack("c", failing, call.AtOnce, offsets(0, messages)...)
+	c.serve()
+	if cursor := c.view().Partitions[0].Cursor; cursor != messages {
+		t.Errorf("the cursor is %d", cursor)
+	}
+}

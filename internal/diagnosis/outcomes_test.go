@@ -46,6 +46,7 @@ func (s *sample) hasBadJob() {
 	settings.DeadLetterTopic = "dead"
 	s.fails(9, 2*time.Hour, "")
 	s.waited(2 * time.Hour)
+	s.Description.Outcomes = steadily(10, 0, 0)
 	s.p.Lag = 1
 	s.p.Progress = call.PartitionProgress{StoppedFor: 2 * time.Hour, RetriedFor: 2 * time.Hour}
 }
@@ -93,6 +94,8 @@ func TestOutcomes(t *testing.T) {
 			"It is not known whether"},
 		"a bad job has attempts left": {(*sample).hasBadJob, Retrying, false, "attempt 9"},
 		"no other job succeeds":       {func(s *sample) { s.hasBadJob(); s.stops(2 * time.Hour) }, Stuck, true, "attempt 9"},
+		"none has since a failover": {func(s *sample) { s.hasBadJob(); s.Description.Outcomes = call.Outcomes{} }, Stuck,
+			true, "attempt 9"},
 		"a bad job blocks its key": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.KeyOrdered = true }, Stuck,
 			true, "A key of partition 3"},
 		"a bad job has no attempt limit": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.MaxAttempts = 0 },

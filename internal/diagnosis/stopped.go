@@ -93,7 +93,9 @@ func (s *subject) retriesAsPlanned(p *call.SubscriptionPartition) bool {
 	if !isUnordered || !hasAttemptsLeft || failed.Cause != "nacked" {
 		return false
 	}
-	return p.Progress.FailsAlone || s.nothingAdvancedFor < min(failed.For/2, s.stuckAfter)
+	// A failover restarts the time without progress too, so that alone shows no success.
+	othersSucceed := s.Description.Outcomes.All.Succeeded > 0 && s.nothingAdvancedFor < min(failed.For/2, s.stuckAfter)
+	return p.Progress.FailsAlone || othersSucceed
 }
 
 // heldFor returns how long a partition's oldest call has been running.

@@ -123,6 +123,10 @@ func stuckMessage(c *cluster) {
 	poison := in.publishOne()
 	in.handler = failOnly(behavior{err: "zip code is missing"}, poison)
 	in.rate = random.Pick(c.rand, 0, 3)
+	// Beside successes, a message that blocks no other and has attempts left is no alarm.
+	if s := &in.settings; s.Mode == model.ModeShared && !s.KeyOrdered && s.MaxAttempts > 0 {
+		in.rate = 0
+	}
 	in.allowed = []diagnosis.Cause{diagnosis.Stuck}
 	in.startConsumers(2)
 	d := in.awaitAlarm(diagnosis.Stuck, incidentStuckAfter+slack)

@@ -36,6 +36,7 @@ type disaster struct {
 	newTopicMessages int
 	access           accessChanges
 
+	hasTriedEarly bool   // while the lost nodes ran
 	damaged       string // the payload that was destroyed on a survivor, or ""
 	damageIsKnown bool   // to that node, before the plan
 

@@ -64,6 +64,7 @@ func (d *disaster) tryRefused(mistake string, q *call.RecoverCluster) {
 func (d *disaster) tryWhileLostNodesRun() {
 	d.wait(2 * time.Second)
 	if d.coin() {
+		d.hasTriedEarly = true
 		witness, running := d.anySurvivor(), random.Pick(d.rand, d.lost...)
 		witness.Responds(running.ID, "it responds with a TLS error")
 		d.tryRefused("a TLS error of a named node", d.request(true))
@@ -73,6 +74,7 @@ func (d *disaster) tryWhileLostNodesRun() {
 	if d.Objects.Store == nil || len(d.lost) <= len(d.survivors) {
 		return
 	}
+	d.hasTriedEarly = true
 	writes := true
 	var write func()
 	write = func() {

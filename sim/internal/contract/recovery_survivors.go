@@ -190,6 +190,11 @@ func (d *disaster) damageSurvivor() *world.Node {
 	}
 	d.damaged = d.acked[at]
 	d.expectDamage()
+	// A node reads its files once for all the attempts of a day, unless it restarts.
+	if d.hasTriedEarly {
+		n.Crash(config.KeepUnsynced)
+		n.Start()
+	}
 	if !d.leavesTwoOfFive && d.coin() {
 		d.damageIsKnown = true
 		d.Configure = append(d.Configure, func(c *node.Config) { c.Core.Timing.ScrubEvery = time.Second })

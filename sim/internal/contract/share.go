@@ -289,6 +289,7 @@ func (c *cluster) lowerLimit() {
 	c.publish(2)
 	s.ack(s.fetchAll(), sharegroup.Release)
 	s.ack(s.fetchAll(), sharegroup.Release)
+	c.wait(5 * time.Second) // the last attempts would wait for a member that has fetched lately and released nothing
 	held := s.fetchAll()
 	c.configureGroup("share.delivery.count.limit", "2")
 	s.fetchAll() // the coordinator notices the change

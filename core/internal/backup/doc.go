@@ -21,4 +21,5 @@
 //   - A manifest with a higher index is removed only if it was listed before the leadership was confirmed.
 //   - A restore reports every sign that it returns less than the source had saved.
 //   - Another cluster's objects are deleted only if tier.Settings.Owned lists that cluster.
+//   - A cluster that was found to write after the restore becomes owned only after a report has said so (ownership.go).
 package backup

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -38,7 +37,8 @@ type Source struct {
 	Complete     bool
 	Ancestors    []uint64 // the clusters that it was restored from, directly or not
 	Coordinators map[model.SubscriptionID]model.GroupID
-	Kafka        bool // a node had a Kafka listener
+	Kafka        bool            // a node had a Kafka listener
+	Groups       []model.GroupID // the coordinators and partitions
 }
 
 // restoreCatalog is the part of the catalog that only restores use.
@@ -59,10 +59,11 @@ type Restorer struct {
 	// Ask sends a request to a group's leader, and calls done later.
 	Ask func(g model.GroupID, req call.Request, done func(call.Response, *model.Error))
 
-	task     tier.Task
-	searched uint64       // the source that the last search was for
-	refusal  *model.Error // its outcome, until the client has been told
-	importer *importer
+	task      tier.Task
+	searched  uint64       // the source that the last search was for
+	refusal   *model.Error // its outcome, until the client has been told
+	importer  *importer
+	ownership *ownershipCheck // of the last cluster that a client wanted to own
 }
 
 func (r *Restorer) catalog() model.Catalog { return r.Writer.Group.Catalog() }
@@ -97,12 +98,15 @@ func (r *Restorer) Handle(req *call.Restore) (*call.RestoreStatus, *model.Error)
 	case origin.Finished == 0 || r.Writer.Covered < origin.Finished:
 		// The source's backup is needed until this cluster has its own.
 	case req.TakeOwnership && !status.Owned:
-		r.Ask(model.MetaGroup, &call.OwnSource{}, func(call.Response, *model.Error) {})
+		if err := r.own(status.Source, &call.OwnSource{}); err != nil {
+			return nil, err
+		}
 	default:
 		status.Done, status.Problem = true, ""
 		for _, text := range warnings {
 			status.AddWarning(text)
 		}
+		r.reportLaterWrite(&status)
 		for _, cluster := range ancestors {
 			if !slices.Contains(origin.Clusters, cluster) {
 				status.AddAncestor(cluster)
@@ -111,7 +115,7 @@ func (r *Restorer) Handle(req *call.Restore) (*call.RestoreStatus, *model.Error)
 		return &status, nil
 	}
 	pending := &call.RestoreStatus{Source: status.Source}
-	if err := cmp.Or(s.Problem(), r.task.Err, r.Writer.Problem()); err != nil {
+	if err := cmp.Or(s.Problem(), r.task.Err, r.ownership.problem(), r.Writer.Problem()); err != nil {
 		pending.Problem = err.Error()
 	}
 	return pending, nil
@@ -126,8 +130,7 @@ func (r *Restorer) ownAncestor(cluster uint64, status *call.RestoreStatus) *mode
 	if err := call.FeatureOf(own).Check(r.catalog()); err != nil {
 		return err
 	}
-	r.Ask(model.MetaGroup, own, func(call.Response, *model.Error) {})
-	return nil
+	return r.own(cluster, own)
 }
 
 // search looks for the source's catalog and proposes BeginRestore.
@@ -172,7 +175,7 @@ func (r *Restorer) withoutOwned(found []loaded) []loaded {
 func choose(found []loaded, source uint64) (loaded, *model.Error) {
 	var names []string
 	for _, c := range found {
-		saved := "catalog saved " + time.Unix(0, int64(c.written)).UTC().Format(time.RFC3339)
+		saved := "catalog saved " + dateOf(c.written)
 		names = append(names, fmt.Sprintf("%016x (%s)", c.cluster, cmp.Or(c.warning, saved)))
 	}
 	i := slices.IndexFunc(found, func(c loaded) bool { return source == 0 || c.cluster == source })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -30,9 +31,9 @@ type operation struct {
 	stage   stage
 
 	delegation delegation
-	watch      storeWatch
-	resumeAt   model.Mono // the end of watching
-	term       uint64     // of the metadata that is being installed
+	watch      backup.WriteWatch // of the groups that the survivors cannot lead
+	resumeAt   model.Mono        // the end of watching
+	term       uint64            // of the metadata that is being installed
 	// accepted is the plan with which the lost directories were refused. It is nil until then.
 	accepted *call.RecoveryStatus
 
@@ -206,13 +207,14 @@ func (o *operation) decide() *model.Error {
 	if o.accepted != nil {
 		return o.chooseSurvivors(plan)
 	}
-	pause, err := o.watch.look(o.service, plan.BackupTime)
+	h := o.service.host
+	pause, hasWritten := o.watch.Look(h.Store(), h.Wall(), plan.BackupTime)
 	switch {
-	case err != nil:
-		return err
+	case hasWritten:
+		return writesToStore(plan.BackupTime)
 	case pause > 0:
 		o.stage = watching
-		o.resumeAt = o.service.host.Now().Add(pause)
+		o.resumeAt = h.Now().Add(pause)
 		return nil
 	case o.request.Request.Confirm && len(plan.Planned) > 0:
 		return o.refuseLostDisks(plan)

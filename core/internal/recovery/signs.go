@@ -10,10 +10,6 @@ import (
 
 // Silence alone does not show that a data directory is lost. This file looks for the signs that it is not.
 
-// quietIntervals is for how many backup intervals the store must not have changed. A leader whose group changes
-// writes a manifest in each.
-const quietIntervals = 2
-
 // evidence is a contact, and the node that has it.
 type evidence struct {
 	call.Contact
@@ -92,32 +88,6 @@ func disksOf(name model.NodeID, catalogs []model.Catalog) (disks []model.DiskID)
 		}
 	}
 	return disks
-}
-
-// storeWatch finds out whether lost nodes still write the backups of the groups that the survivors cannot lead.
-type storeWatch struct {
-	started    bool
-	backupTime model.Wall // at the first look
-	until      model.Mono
-}
-
-// look takes RecoveryStatus.BackupTime. It returns how long to wait before the next look, or 0 if the store is quiet.
-func (w *storeWatch) look(s *Service, backupTime model.Wall) (time.Duration, *model.Error) {
-	h := s.host
-	if backupTime == 0 {
-		return 0, nil
-	}
-	interval := h.Store().Interval
-	if !w.started {
-		// A date in the future comes from a wrong clock, and says nothing about the age.
-		age := max(0, time.Duration(h.Wall()-backupTime))
-		// The writer's clock can be behind by as much as nodes tolerate, which is no more than Silence.
-		*w = storeWatch{started: true, backupTime: backupTime, until: h.Now().Add(quietIntervals*interval + Silence - age)}
-	}
-	if backupTime > w.backupTime {
-		return 0, writesToStore(backupTime)
-	}
-	return min(interval, max(0, w.until.Sub(h.Now()))), nil
 }
 
 func writesToStore(at model.Wall) *model.Error {

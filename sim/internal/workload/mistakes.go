@@ -202,7 +202,7 @@ func (d *drill) deleteTopics() string {
 	if len(named) > 0 && d.c.rand.IntN(2) == 0 {
 		done := false
 		own := &call.Restore{Source: named[0], TakeOwnership: true}
-		d.Restore(d.c, own, func(result call.ClientResult, err *model.Error) {
+		d.restoreDespiteClocks(own, func(result call.ClientResult, err *model.Error) {
 			if done = err == nil; done {
 				_, named = result.(*call.RestoreStatus).Notes()
 			}

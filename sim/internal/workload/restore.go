@@ -151,7 +151,7 @@ func (d *drill) restoreUnderFaults() string {
 		Messages: []batch.Message{{Key: []byte("early"), Payload: []byte("early")}}}, nil)
 	q := &call.Restore{Source: d.saved.ClusterID, TakeOwnership: d.c.rand.IntN(2) == 0}
 	q.TakeOwnership = q.TakeOwnership || w.Opts.Objects.FollowUp == config.DeleteTopics
-	d.Restore(d.c, q, func(result call.ClientResult, err *model.Error) {
+	d.restoreDespiteClocks(q, func(result call.ClientResult, err *model.Error) {
 		if finished = true; err != nil {
 			if d.saved.HasCatalog() {
 				w.Violate(restoredMessages, "the restore was refused: %v", err)
@@ -166,6 +166,20 @@ func (d *drill) restoreUnderFaults() string {
 	nemesis.Stop()
 	w.Choices = nil
 	return d.Until(&finished, "the restore")
+}
+
+// restoreDespiteClocks is Restore by an operator who knows that the source is gone. A wrong clock can date one of its
+// manifests after the restore, and ownership then needs another report.
+func (d *drill) restoreDespiteClocks(q *call.Restore, done world.Answer) {
+	d.Restore(d.c, q, func(result call.ClientResult, err *model.Error) {
+		source := d.source.World
+		seesWrite := err != nil && strings.Contains(err.Message, "has written to the object store")
+		if !source.Excused(world.RestoreWarnsOfClocks, seesWrite && source.HadWrongClock()) {
+			done(result, err)
+			return
+		}
+		d.Restore(d.c, &call.Restore{}, func(call.ClientResult, *model.Error) { d.restoreDespiteClocks(q, done) })
+	})
 }
 
 func (d *drill) recovered(topic string, p model.Partition) call.RestoredPartition {

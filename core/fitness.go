@@ -11,6 +11,9 @@ import (
 // could neither read evicted messages nor write backups. It still votes, replicates and serves
 // clients, so that a cluster can get a store by a rolling restart, and it leads the groups that no
 // fit node can. Hellos carry the state; nothing of it is replicated.
+//
+// Readiness depends on less: a node that starts with no store, or with another one, does not become ready, so that a
+// rollout of that mistake stops at its first node. A failed request proves neither, and a ready node stays ready.
 
 // unfitAfter is how long a store that has worked may fail. All nodes notice an outage of the store
 // within that time, so an outage moves no leadership.
@@ -18,13 +21,17 @@ const unfitAfter = 30 * time.Second
 
 // fitness is this node's own state.
 type fitness struct {
-	noStore bool       // advertised in hellos
-	unfit   bool       // noStore, and the cluster has a store
-	graceTo model.Mono // unfitAfter after the store last worked; 0: it never did
+	noStore  bool       // advertised in hellos
+	unfit    bool       // noStore, and the cluster has a store
+	graceTo  model.Mono // unfitAfter after the store last worked; 0: it never did
+	wasReady bool       // the node has caught up, and did not await the store then
 }
 
 // tick follows the store's health checks and the catalog.
 func (f *fitness) tick(s *Shard) {
+	if !f.wasReady && s.CaughtUp() {
+		f.wasReady = !s.awaitsStore()
+	}
 	problem := tier.ErrNotConfigured
 	if service := s.tiering.service; service != nil {
 		if problem = service.Problem(); service.Ready() {
@@ -43,6 +50,38 @@ func (f *fitness) tick(s *Shard) {
 		s.info("this node can use the cluster's object store, and takes leadership and replicas again")
 	}
 	f.unfit, s.helloAt = unfit, s.now.Mono
+}
+
+// awaitsStore reports whether the node must not become ready, because it lacks the store that the cluster has used.
+func (s *Shard) awaitsStore() bool {
+	if s.fitness.wasReady || !tier.SettingsOf(s.Catalog()).Marked {
+		return false
+	}
+	service := s.tiering.service
+	switch {
+	case service == nil:
+		return true
+	case service.IsOtherStore():
+		// The cluster's own store looks the same once it is unmounted or emptied, but then to every node.
+		return !s.peersLackStore()
+	}
+	isUnchecked := !service.Ready() && service.Problem() == nil
+	return isUnchecked
+}
+
+// peersLackStore reports whether some other nodes are up, and none of them can use the store.
+func (s *Shard) peersLackStore() bool {
+	hasWitness := false
+	for _, n := range s.Catalog().Nodes() {
+		if !s.peers.isUp(s.peers.get(n.ID)) {
+			continue
+		}
+		if !s.unfit(n.ID) {
+			return false
+		}
+		hasWitness = true
+	}
+	return hasWitness
 }
 
 // refuseUnfit is the response to an operator who names a node that is avoided.

@@ -15,7 +15,9 @@ type Health struct {
 	MetadataLeader model.NodeID // empty if unknown
 	// CaughtUp is Shard.CaughtUp.
 	CaughtUp bool
-	Peers    []PeerHealth
+	// AwaitsStore means that the node has started without the cluster's object store, or has not checked its store yet.
+	AwaitsStore bool
+	Peers       []PeerHealth
 	// Groups are those that are placed on this node or that it reports.
 	Groups []GroupHealth
 }
@@ -82,6 +84,7 @@ func (s *Shard) Health() (h Health) {
 		return h
 	}
 	h.CaughtUp = s.CaughtUp()
+	h.AwaitsStore = s.awaitsStore()
 	h.MetadataLeader, _ = gateHost{s}.Leader(model.MetaGroup)
 	scan := healthScan{s: s, firstUp: s.cfg.Self, lag: map[model.NodeID]uint64{},
 		disks: map[model.NodeID]model.DiskID{s.cfg.Self: s.self.Disk}}

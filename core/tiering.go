@@ -251,6 +251,7 @@ func (m *member) BackupState() backup.State {
 
 // TierStats describes a node's use of the object store. Counters run from the start.
 type TierStats struct {
+	InUse                  bool // this node or its cluster has a store; otherwise all fields are zero
 	Available              bool // the last health check and the last write succeeded
 	CacheBytes             int
 	CacheHits, CacheMisses uint64
@@ -267,13 +268,15 @@ type TierStats struct {
 
 // Tier returns the current TierStats.
 func (s *Shard) Tier() TierStats {
-	t := s.tiering.service
-	if t == nil {
-		return TierStats{}
+	var out TierStats
+	if t := s.tiering.service; t != nil {
+		out = TierStats{Available: t.Ready() && t.WriteProblem() == nil, CacheBytes: t.Stats.CacheBytes,
+			CacheHits: t.Stats.CacheHits, CacheMisses: t.Stats.CacheMisses, UploadedBytes: t.Stats.UploadedBytes,
+			Failures: t.Stats.Failures, LostReads: t.Stats.LostReads}
+	} else if !tier.SettingsOf(s.Catalog()).Marked {
+		return out
 	}
-	out := TierStats{Available: t.Ready() && t.WriteProblem() == nil, CacheBytes: t.Stats.CacheBytes,
-		CacheHits: t.Stats.CacheHits, CacheMisses: t.Stats.CacheMisses, UploadedBytes: t.Stats.UploadedBytes,
-		Failures: t.Stats.Failures, LostReads: t.Stats.LostReads}
+	out.InUse = true
 	for _, m := range s.members {
 		if !m.Leading() {
 			continue
@@ -287,17 +290,28 @@ func (s *Shard) Tier() TierStats {
 		if m.backup == nil || m.backup.Covered != m.Applied() {
 			out.BackupsBehind++
 		}
-		switch {
-		case m.backup == nil:
+		switch age := m.backupAge(); {
 		case m.id == model.MetaGroup:
-			out.CatalogAge = m.backup.Age()
+			out.CatalogAge = age
 		case m.id < model.FirstPartitionGroup:
-			out.CursorsAge = max(out.CursorsAge, m.backup.Age())
+			out.CursorsAge = max(out.CursorsAge, age)
 		default:
-			out.MessagesAge = max(out.MessagesAge, m.backup.Age())
+			out.MessagesAge = max(out.MessagesAge, age)
 		}
 	}
 	return out
+}
+
+// backupAge returns how long the oldest change that is not in the backup has waited for this leader.
+func (m *member) backupAge() time.Duration {
+	switch {
+	case m.s.tiering.service == nil:
+		// Not even the first entry of the leader's term can be saved.
+		return m.s.now.Mono.Sub(m.r.LeadsSince())
+	case m.backup == nil:
+		return 0
+	}
+	return m.backup.Age()
 }
 
 // LocalRetentionWarning returns why a local retention has no effect, or "" if it has.

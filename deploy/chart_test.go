@@ -33,6 +33,7 @@ func TestIntegrationChart(t *testing.T) {
 	}{
 		{"PodDown", "tapedeck", testPodDown},
 		{"Shrink", "tapedeck", testShrink},
+		{"StoreDropped", "tapedeck", testStoreDropped},
 		{"NoStatefulSet", "tapedeck", testNoStatefulSet},
 		{"FromRelease6", "tapedeck", testFromRelease6},
 		{"Dependency", "shop-tapedeck", testDependency},
@@ -112,6 +113,21 @@ func testShrink(r *installation) {
 
 	r.run("kubectl scale statefulset/tapedeck --replicas 0; kubectl wait --for delete --timeout 2m pod/tapedeck-{0,1,2}")
 	r.refuses(shrink+",replicas=1", "from 3 to 1")
+}
+
+// An upgrade without --reuse-values drops the flag, and must stop at its first pod.
+func testStoreDropped(r *installation) {
+	store := "--set extraArgs={--object-store=file://" + r.dir + "/store}"
+	r.install("tapedeck ./chart " + store)
+	const get = `curl -sS --cacert secrets/ca.crt --oauth2-bearer "$(cat secrets/monitor.token)" https://$(cat %s)/%s`
+	for _, mistake := range []string{"", strings.Replace(store, "/store}", "/stroe}", 1)} {
+		r.run(upgrade + mistake)
+		r.await(fmt.Sprintf(get+" | grep 'check its --object-store'", r.podFile(2, "address"), "readyz"))
+		r.expect(fmt.Sprintf(get, r.podFile(2, "address"), "metrics"), "tapedeck_backup_age_seconds{")
+		r.checkMessages()
+		r.run(upgrade + store)
+		r.awaitRollout()
+	}
 }
 
 // Operators delete the StatefulSet to change the size of its volumes.

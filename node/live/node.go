@@ -159,7 +159,7 @@ func (n *Node) start(h engine.Host) {
 	n.push = pusher.Start(pusher.Config{Engine: e, Control: n.control, Ask: n.guard.AskAs, Dialer: n.egress, Log: n.log,
 		Connections: cfg.pushConnections(), Bytes: int(n.control.Budgets.PushBytes)})
 	n.metrics.Watch(metrics.Sources{Engine: e, Network: n.directory.Net, Control: n.control, FS: cfg.FS,
-		Memory: cfg.Memory, Tiered: cfg.ObjectStore != nil, Log: n.log, OnCatalog: n.guard.AuditJoins,
+		Memory: cfg.Memory, Log: n.log, OnCatalog: n.guard.AuditJoins,
 		PushBlockedBy: n.push.BlockedBy, ExpiringTokens: n.guard.ExpiringTokens})
 	if n.credentials != nil {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")

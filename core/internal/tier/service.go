@@ -70,6 +70,7 @@ type Service struct {
 	pageRetryAt map[string]model.Mono // by the key of a lost page that could not be derived
 
 	marked    bool  // the store has the cluster's marker
+	unmarked  bool  // the store has answered that it lacks the marker, which the catalog records
 	problem   error // of the last health check
 	writes    writeHealth
 	checking  bool
@@ -202,6 +203,10 @@ func (s *Service) Delete(keys []string, done func(error)) {
 // Ready reports whether the store is reachable and is the one that the rest of the cluster uses.
 func (s *Service) Ready() bool { return s.marked && s.problem == nil }
 
+// IsOtherStore reports whether the store's last answer was that it lacks the marker which the cluster has written.
+// A failed request changes nothing.
+func (s *Service) IsOtherStore() bool { return s.unmarked }
+
 // Problem returns the error of the last health check.
 func (s *Service) Problem() error { return s.problem }
 
@@ -226,12 +231,14 @@ func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
 		func(_ int, err error) {
 			switch {
 			case err == nil:
+				s.unmarked = false
 				finish(nil)
 				s.probeWrites(key)
 			case !errors.Is(err, objectstore.ErrNotFound):
 				finish(err)
 			case settings.Marked:
 				s.marked = false
+				s.unmarked = true
 				finish(wrongStore(key))
 			case leadsMetadata:
 				s.Put(key, []byte(markerContent), finish)

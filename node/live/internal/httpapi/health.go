@@ -135,9 +135,15 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 }
 
 // readyz also waits for the replicas, so that a rolling restart does not stop the next node too early.
+// Nor may it take the object store from another node.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if !s.metrics.CaughtUp() {
 		http.Error(w, "not ready: this node is waiting for a quorum, or its replicas are catching up",
+			http.StatusServiceUnavailable)
+		return
+	}
+	if s.metrics.AwaitsStore() {
+		http.Error(w, "not ready: this node has not found the cluster's object store; check its --object-store and its log",
 			http.StatusServiceUnavailable)
 		return
 	}

@@ -102,7 +102,6 @@ type Sources struct {
 	Control *admission.Control
 	FS      disk.FS
 	Memory  int64 // the node's limit
-	Tiered  bool
 	Log     *slog.Logger
 	// OnCatalog is called on the event loop with each sample that knows a metadata leader.
 	OnCatalog func(model.Catalog)
@@ -118,10 +117,8 @@ func (m *Metrics) Watch(s Sources) {
 	m.monitor = monitor.New(s.Log, time.Now())
 	m.watch(m.collectQueues, m.collectLags, m.collectCursors, m.collectGroups, m.collectBudgets, m.collectHealth,
 		m.collectProcess, m.collectTokens)
-	m.watchShard(watermarks, loads, schedules, compactions, rebalanceMetrics, deadLetterTopics, m.reportUsage)
-	if s.Tiered {
-		m.watchShard(tierMetrics)
-	}
+	m.watchShard(watermarks, loads, schedules, compactions, rebalanceMetrics, deadLetterTopics, m.reportUsage,
+		tierMetrics)
 	s.Engine.Go(m.runMonitor)
 }
 

@@ -81,3 +81,6 @@ func (m *Metrics) Stuck() bool { return time.Since(m.monitor.Last().Time) > live
 
 // CaughtUp reports whether the node has a quorum and its replicas have caught up.
 func (m *Metrics) CaughtUp() bool { return m.monitor.CaughtUp() }
+
+// AwaitsStore is core.Health.AwaitsStore at the last sample.
+func (m *Metrics) AwaitsStore() bool { return m.monitor.Last().AwaitsStore }

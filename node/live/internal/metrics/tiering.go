@@ -82,6 +82,9 @@ func (s meteredStore) Delete(key string) error {
 
 func tierMetrics(to monitor.Sink, shard *core.Shard) {
 	s := shard.Tier()
+	if !s.InUse {
+		return
+	}
 	age := to.Gauge("tapedeck_backup_age_seconds",
 		"How long the oldest change that is not in the backup has waited, in the groups that this node leads.", "data")
 	age(s.MessagesAge.Seconds(), "messages")

@@ -221,7 +221,8 @@ func TestDevGoesOnWithoutANodeThatWasRemoved(t *testing.T) {
 	errs.Reset()
 	again := run(t.Context(), args, &cli.Stdio{In: strings.NewReader(""), Out: io.Discard, Err: &errs})
 	if again != 1 || !strings.Contains(errs.String(), "was removed from the cluster") ||
-		!strings.Contains(errs.String(), "tapedeck node rebuild --data") {
+		!strings.Contains(errs.String(), "tapedeck node rebuild --data") ||
+		!strings.Contains(errs.String(), "delete the pod's volume claim") {
 		t.Errorf("with its old folder: exit code %d: %s", again, errs.String())
 	}
 }

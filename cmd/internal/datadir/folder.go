@@ -190,7 +190,9 @@ func ExplainRefused(err error, dir string) error {
 		return err
 	}
 	if r.Removed {
-		return fmt.Errorf("%s\n  path:     %s\n  action:   %s:\n            tapedeck node rebuild --data %s",
+		// No command can run in a container that keeps exiting.
+		return fmt.Errorf("%s\n  path:     %s\n  action:   %s:\n            tapedeck node rebuild --data %s\n"+
+			"            on Kubernetes, delete the pod's volume claim and then the pod instead, which deletes the data",
 			r.Cause, dir, r.Advice, dir)
 	}
 	if r.Conflict {

@@ -33,6 +33,7 @@ func TestIntegrationChart(t *testing.T) {
 	}{
 		{"PodDown", "tapedeck", testPodDown},
 		{"Shrink", "tapedeck", testShrink},
+		{"Grow", "tapedeck", testGrow},
 		{"StoreDropped", "tapedeck", testStoreDropped},
 		{"NoStatefulSet", "tapedeck", testNoStatefulSet},
 		{"FromRelease6", "tapedeck", testFromRelease6},
@@ -115,13 +116,30 @@ func testShrink(r *installation) {
 	r.refuses(shrink+",replicas=1", "from 3 to 1")
 }
 
+// testGrow follows the deployment page, also for a pod whose volume is that of a removed node.
+func testGrow(r *installation) {
+	r.run(`rm secrets/node-tapedeck-3.*
+		kubectl create secret generic tapedeck --from-file=secrets --dry-run=client --output yaml | kubectl replace -f -`)
+	r.install("tapedeck ./chart")
+	r.run("NS=grow\n" + documented(r.t, "Add a node"))
+	r.awaitRollout()
+	r.run(`test -z "$(kubectl get secret tapedeck --output 'jsonpath={.data.ca\.key}')"`)
+
+	r.run("tapedeck node drain tapedeck-3; tapedeck node remove tapedeck-3")
+	r.await("kubectl get pod tapedeck-3 --output yaml | grep 'on Kubernetes, delete'")
+	r.loseVolumes("3")
+	r.await("tapedeck node list | grep 'tapedeck-3 .*reachable'")
+	r.awaitRollout()
+	r.checkMessages()
+}
+
 // An upgrade without --reuse-values drops the flag, and must stop at its first pod.
 func testStoreDropped(r *installation) {
 	store := "--set extraArgs={--object-store=file://" + r.dir + "/store}"
 	r.install("tapedeck ./chart " + store)
 	const get = `curl -sS --cacert secrets/ca.crt --oauth2-bearer "$(cat secrets/monitor.token)" https://$(cat %s)/%s`
 	for _, mistake := range []string{"", strings.Replace(store, "/store}", "/stroe}", 1)} {
-		r.run(upgrade + mistake)
+		r.run(upgrade + "--set image=tapedeck:next " + mistake)
 		r.await(fmt.Sprintf(get+" | grep 'check its --object-store'", r.podFile(2, "address"), "readyz"))
 		r.expect(fmt.Sprintf(get, r.podFile(2, "address"), "metrics"), "tapedeck_backup_age_seconds{")
 		r.checkMessages()
@@ -226,14 +244,18 @@ func testMonitoring(r *installation) {
 	}
 	r.run("kubectl wait --for condition=Established crd --all")
 	check(r.t, os.CopyFS(r.dir+"/monitoring", os.DirFS("monitoring")))
-	r.install("tapedeck ./chart --set prometheus.enabled=true --set-file prometheus.rules=monitoring/alerts.yml")
-	checkScrape(r)
-	r.run("! kubectl get secret tapedeck-scrape-token")
-
-	// The page of release 0.6.0 ended the token with a newline.
-	r.run(`printf '# since May\n%s\n' $(cat secrets/monitor.token) >token; mv token secrets/monitor.token
+	// A second token must break neither the first nor the scrape.
+	r.run(`openssl rand -hex 32 >>secrets/monitor.token
 		kubectl create secret generic tapedeck --from-file=secrets --dry-run=client --output yaml | kubectl replace -f -`)
-	r.keepsPods(func() { r.run(upgrade + "--reuse-values") })
+	r.install("tapedeck ./chart --set prometheus.enabled=true,prometheus.tokenKey=scrape.token " +
+		"--set-file prometheus.rules=monitoring/alerts.yml")
+	checkScrape(r)
+	r.run(`test -z "$(kubectl get secret tapedeck-scrape-token --ignore-not-found)"`)
+
+	// The page of release 0.6.0 had only monitor.token, with a newline.
+	r.run(`sed -i '1i # since May' secrets/monitor.token
+		kubectl create secret generic tapedeck --from-file=secrets --dry-run=client --output yaml | kubectl replace -f -`)
+	r.keepsPods(func() { r.run(upgrade + "--reuse-values --set prometheus.tokenKey=monitor.token") })
 	checkScrape(r)
 
 	check(r.t, os.WriteFile(r.dir+"/test.yml", []byte(noTargetsTest), 0o600))
@@ -305,6 +327,15 @@ func testRecoverFive(r *installation) {
 	r.allowPod(4)
 	r.awaitPod(3, "Ready")
 	r.awaitPod(4, "Ready")
+
+	// The pods are ready although partitions have no quorum, and a rollout then costs no other quorum.
+	const lost = "tapedeck cluster status | grep 'NO QUORUM'"
+	r.awaitRollout()
+	before := r.await(lost)
+	r.run(upgrade + "--reuse-values --set image=tapedeck:next")
+	r.awaitRollout()
+	r.expect(lost, before)
+
 	checkRecovery(r, "tapedeck-3, tapedeck-4", "tapedeck-0, tapedeck-1, tapedeck-2")
 	r.run("tapedeck cluster rebalance")
 }

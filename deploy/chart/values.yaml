@@ -41,6 +41,9 @@ disruptionBudget:
 prometheus:
   enabled: false
   labels: {} # by which your Prometheus selects monitors and rules
+  # The Secret's key with the token that Prometheus sends: one line of monitor.token, without its newline.
+  # Given a newline, the chart copies the first token to another Secret at each upgrade, which helm template cannot.
+  tokenKey: monitor.token
   rules: "" # --set-file prometheus.rules=monitoring/alerts.yml
 
 # Further flags of tapedeck serve, such as --object-store=s3://BUCKET/PREFIX, and their credentials.

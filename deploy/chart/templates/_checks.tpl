@@ -1,6 +1,8 @@
 {{/*
 These checks refuse an upgrade that would cost a quorum. They run while Helm renders the chart, so a refusal changes
 nothing. They are no hooks, which would need a pod of their own in a cluster that may be unable to start one.
+They see only the pods. A partition that has already lost its quorum leaves them ready, and is no reason to refuse:
+a restart takes nothing more from it, and its recovery can need a new release.
 An override names a revision, so that --reuse-values does not carry it into the next upgrade.
 */}}
 

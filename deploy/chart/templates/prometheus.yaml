@@ -7,7 +7,8 @@ A node's token file can have several lines and comments, but the Operator sends 
 Such a file's first token is copied to a Secret of its own.
 */ -}}
 {{- $tokenSecretName := $secretName -}}
-{{- $tokenFile := dig "data" "monitor.token" "" (lookup "v1" "Secret" .Release.Namespace $secretName) | b64dec -}}
+{{- $tokenKey := .Values.prometheus.tokenKey | default "monitor.token" -}}
+{{- $tokenFile := dig "data" $tokenKey "" (lookup "v1" "Secret" .Release.Namespace $secretName) | b64dec -}}
 {{- $token := regexFind `(?m)^\s*[^#\s].*` $tokenFile | trim -}}
 {{- if ne $token $tokenFile -}}
 {{- $tokenSecretName = printf "%s-scrape-token" $name -}}
@@ -16,7 +17,7 @@ kind: Secret
 metadata:
   name: {{ $tokenSecretName }}
 data:
-  monitor.token: {{ b64enc $token | quote }}
+  {{ $tokenKey }}: {{ b64enc $token | quote }}
 ---
 {{ end -}}
 apiVersion: monitoring.coreos.com/v1
@@ -37,7 +38,7 @@ spec:
         ca:
           secret: {name: {{ $secretName }}, key: ca.crt}
       authorization:
-        credentials: {name: {{ $tokenSecretName }}, key: monitor.token}
+        credentials: {name: {{ $tokenSecretName }}, key: {{ $tokenKey }}}
       relabelings:
         # The alerts need one job per cluster, with "tapedeck" in its name, and instances that outlast a restart.
         - {targetLabel: job, replacement: {{ $job }}}

@@ -69,20 +69,17 @@ func (s *Shard) awaitsStore() bool {
 		return false
 	}
 	service := s.tiering.service
-	switch {
-	case service == nil:
-		return true
-	case service.IsOtherStore():
-		// The cluster's own store looks the same once it is unmounted or emptied, but then to every node.
+	if service == nil || service.IsOtherStore() {
+		// No rollout is left to stop if all nodes lack it: the cluster has given it up, or it was unmounted or emptied.
 		return !s.peersLackStore()
 	}
 	isUnchecked := !service.Ready() && service.Problem() == nil
 	return isUnchecked
 }
 
-// peersLackStore reports whether some other nodes are up, and none of them can use the store.
+// peersLackStore reports whether no other node can use the store. Nodes that are all down do not show that.
 func (s *Shard) peersLackStore() bool {
-	hasWitness := false
+	hasWitness := len(s.Catalog().Nodes()) == 1
 	for _, n := range s.Catalog().Nodes() {
 		if !s.peers.isUp(s.peers.get(n.ID)) {
 			continue

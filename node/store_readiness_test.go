@@ -118,7 +118,7 @@ func TestTheBackupAgesWhileNoNodeHasTheStore(t *testing.T) {
 	var messages, cursors, catalog time.Duration
 	for _, id := range c.names {
 		stats := c.nodes[id].host.Shard().Tier()
-		if !stats.InUse || stats.Available || c.isReady(id) {
+		if !stats.InUse || stats.Available || !c.isReady(id) {
 			t.Errorf("%s: ready %v, %+v", id, c.isReady(id), stats)
 		}
 		messages = max(messages, stats.MessagesAge)

@@ -36,6 +36,8 @@ type subscriber struct {
 	extendedAt time.Duration // when the coordinator first confirmed an extension since its failover; 0: never
 	// isKnown says that a later delivery has replicated that.
 	isKnown bool
+	// longLeaseEnd belongs to its last lease that was recorded with the stream's deadline, which a new leader resumes.
+	longLeaseEnd time.Duration
 }
 
 type streamMessage struct {
@@ -45,8 +47,6 @@ type streamMessage struct {
 	generation model.Generation
 	receivedAt time.Duration
 	call       *progress.Call
-	// hasLongLease says that its lease was recorded with the stream's deadline, which a new leader resumes.
-	hasLongLease bool
 }
 
 func (r *progressRun) newSubscriber(cfg progress.MemberConfig, slowdown int) *subscriber {
@@ -74,9 +74,12 @@ func (s *subscriber) send(q call.Client, wait time.Duration, done func(call.Clie
 	r := s.run
 	r.Call(r.anyNode(), string(s.member.ID), q, wait+3*time.Second, func(result call.ClientResult, err *model.Error) {
 		isTransient := err != nil && (err.Retryable() || err.Code == model.DeadlineExceeded)
-		if isTransient && !s.isDead {
+		switch {
+		case isTransient && s.isDead: // its last nacks may be lost
+			r.monitor.UnhealthyUntil(s.longLeaseEnd)
+		case isTransient:
 			r.Loop.After(subscriberTick, func() { s.send(q, wait, done) })
-		} else if err == nil && done != nil {
+		case err == nil && done != nil:
 			done(result)
 		}
 	})
@@ -92,8 +95,8 @@ func (s *subscriber) pull() {
 		if hadShownExtension && len(messages) > 0 && failedOverAt == s.run.failedOverAt {
 			s.isKnown = true
 		}
-		for _, m := range messages {
-			m.hasLongLease = !hadShownExtension
+		if !hadShownExtension && len(messages) > 0 {
+			s.longLeaseEnd = s.run.Loop.Now + streamDeadline
 		}
 		if s.isDead {
 			s.settle(messages, func(named call.ExtendLease) call.Client { return nackOf(named, true) })
@@ -288,11 +291,7 @@ func (s *subscriber) crash() {
 	for _, m := range s.running {
 		m.call.End(progress.Interrupted)
 	}
-	for _, m := range slices.Concat(s.queued, s.running) {
-		if m.hasLongLease {
-			s.run.longLeasesEnd = max(s.run.longLeasesEnd, m.receivedAt+streamDeadline)
-		}
-	}
+	s.run.longLeasesEnd = max(s.run.longLeasesEnd, s.longLeaseEnd)
 	s.awaitStreamDeadline()
 }
 

@@ -133,6 +133,7 @@ func (g *Gateway) describePartition(st *call.PartitionStatus, p model.Partition,
 		st.AtRisk = st.AtRisk && old.Node == gr.Change.Add.Node || len(gr.Replicas) < int(t.Settings.Replicas)
 	}
 	st.AtRisk = st.AtRisk || gr.Lost(cat.Nodes())
+	st.LacksSpace = lacksSpace(g.h, g.node, gr)
 	for _, r := range gr.Replicas {
 		st.Replicas = append(st.Replicas, r.Node)
 		st.AtRisk = st.AtRisk || !g.serves(r.Node) || g.h.DiskLow(r.Node)
@@ -200,8 +201,8 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 					p.Cursor = min(cur.Cursor, l.HighWatermark)
 				}
 			}
-			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" && len(d.Members) > 0 {
-				g.describeStoreProblem(rq, t.Partitions[cur.Partition], p, finish)
+			if p.Lag > 0 && p.Leased == 0 && p.Waits == "" {
+				g.describeStoreProblem(rq, t.Partitions[cur.Partition], p, len(d.Members) > 0, finish)
 				return
 			}
 			finish()
@@ -279,7 +280,7 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 		}
 	}
 	for _, gr := range groups {
-		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID]}
+		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID], LacksSpace: lacksSpace(g.h, g.node, gr)}
 		if l, ok := local[gr.ID]; ok {
 			st.Leader, st.Term, st.Complete = l.Leader, l.Term, l.Complete
 		}

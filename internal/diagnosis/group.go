@@ -26,7 +26,7 @@ func OfGroup(d *call.GroupDescription) Diagnosis {
 	if !d.Health.Known() {
 		return judge([]finder{g.unavailable}, []finder{g.beforeUpgrade, g.unmeasured, g.ok})
 	}
-	return judge([]finder{g.unavailable, g.stopped, g.fallingBehind, g.lost},
+	return judge([]finder{g.unavailable, g.unreadable, g.stopped, g.fallingBehind, g.lost},
 		[]finder{g.lateCommit, g.noConsumer, g.behind, g.unmeasured, g.ok})
 }
 
@@ -185,7 +185,7 @@ func (g group) describeMember(id string) string {
 
 func aboutPartition(cause Cause, p *call.GroupPartition) *Diagnosis {
 	return &Diagnosis{Cause: cause, Topic: p.Topic, Member: model.MemberID(p.Member),
-		Message: &call.PartitionOffset{Partition: p.Partition, Offset: p.Gaps.Skip(firstWaiting(p))}}
+		Message: &call.PartitionOffset{Partition: p.Partition, Offset: FirstWaiting(p)}}
 }
 
 func (g group) unavailable() *Diagnosis {
@@ -194,6 +194,36 @@ func (g group) unavailable() *Diagnosis {
 			return &Diagnosis{Cause: Blocked, Advice: "Check the nodes with `tapedeck cluster status`.",
 				Summary: sentence(fmt.Sprintf("Partition %d of %s is unavailable: %s", p.Partition, p.Topic, p.Err.Message))}
 		}
+	}
+	return nil
+}
+
+// MayBeUnreadable reports whether OfGroup needs the Backlog.Unreadable of a partition in which messages wait.
+func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= NoticeAfter }
+
+// FirstWaiting returns the offset at which the consumer of a located partition continues.
+func FirstWaiting(p *call.GroupPartition) model.Offset { return p.Gaps.Skip(firstWaiting(p)) }
+
+// unreadable does not quote the store's error, which needs the monitor permission.
+func (g group) unreadable() *Diagnosis {
+	for i := range g.Partitions {
+		p := &g.Partitions[i]
+		var why string
+		switch {
+		case p.Backlog.Unreadable == call.ObjectLost: // it can have ended the consumers
+			why = "where an object is missing or corrupt"
+		case p.Backlog.Unreadable == call.StoreFails && !g.isAbandoned(p):
+			why = "which fails"
+		default:
+			continue
+		}
+		d := aboutPartition(Blocked, p)
+		d.Member = ""
+		d.Summary = fmt.Sprintf("Partition %d of %s is blocked: the next messages are only in the object store, %s.",
+			p.Partition, p.Topic, why)
+		d.Advice = storeAdvice(p.Backlog.Unreadable, p.Topic, fmt.Sprintf(
+			"stop them, and run `tapedeck group reset %s %s %d:OFFSET`", groupArgument(g.Name), p.Topic, p.Partition))
+		return d
 	}
 	return nil
 }
@@ -214,10 +244,32 @@ func (g group) endlessRebalance() *Diagnosis {
 	return d
 }
 
+// crashLoop needs no position, which a group lacks before its first commit. Any stored message may be waiting.
+func (g group) crashLoop() *Diagnosis {
+	restarts := g.Health.Restarts
+	if restarts.For < AlarmAfter {
+		return nil
+	}
+	for p := range GroupPartitions(g.GroupDescription) {
+		if p.Located == nil || p.HighWatermark <= p.LogStart {
+			continue
+		}
+		return &Diagnosis{Cause: Stuck, Topic: p.Topic, Duration: restarts.For,
+			Summary: fmt.Sprintf("The consumers of %s have restarted %d times in %s, and the group has committed nothing.",
+				p.Topic, restarts.Count, FormatDuration(restarts.For)),
+			Advice: "Read the consumer's log. With auto.offset.reset=latest, each restart skips the records " +
+				"that were published before it."}
+	}
+	return nil
+}
+
 // stopped judges whether messages wait while nothing is committed.
 func (g group) stopped() *Diagnosis {
 	if rebalance := g.endlessRebalance(); rebalance != nil {
 		return rebalance
+	}
+	if loop := g.crashLoop(); loop != nil {
+		return loop
 	}
 	if p, count := g.worst(GroupStuckAfter, g.stoppedFor()); count > 0 {
 		return g.stuck(p, count)
@@ -246,7 +298,9 @@ func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
 	g, found := group{d}, map[string]*Diagnosis{}
 	stoppedFor := g.stoppedFor()
 	for i := range d.Partitions {
-		if p := &d.Partitions[i]; p.Member != "" && stoppedFor(p) >= GroupStuckAfter {
+		p := &d.Partitions[i]
+		isReadable := p.Backlog.Unreadable == call.NoReadProblem
+		if p.Member != "" && isReadable && stoppedFor(p) >= GroupStuckAfter {
 			found[p.Member] = g.stuck(p, 1)
 			found[p.Member].Alarm = true
 		}
@@ -362,7 +416,12 @@ func (g group) fallingBehind() *Diagnosis {
 	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
 		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."
 	} else if len(g.Members) >= len(g.Partitions) {
-		d.Advice = "Each partition has its own consumer already: add partitions, or speed up the handler."
+		d.Advice = allPartitionsBusy
+	}
+	// The rates end with the last commit, so they stay the same while a handler hangs.
+	if p, count := g.worst(AlarmAfter, g.stoppedFor()); count > 0 {
+		d.Advice = fmt.Sprintf("Partition %d of %s has had no commit for %s%s. %s%s", p.Partition, p.Topic,
+			FormatDuration(g.uncommittedFor(p)), on(model.MemberID(g.describeMember(p.Member))), unlessItHangs, d.Advice)
 	}
 	return d
 }

@@ -49,6 +49,10 @@ func (s *subject) blocked() *Diagnosis {
 			why := strings.TrimPrefix(p.Waits, "blocked: ")
 			d.Summary = sentence(fmt.Sprintf("Partition %d is blocked: %s", p.Partition, why))
 			d.Advice = "The consumers are not at fault, and delivery resumes when that is repaired."
+			if p.Unreadable != call.NoReadProblem {
+				seek := fmt.Sprintf("run `tapedeck subscription seek %s %d:OFFSET`", s.ref, p.Partition)
+				d.Advice = storeAdvice(p.Unreadable, s.Subscription.TopicName, seek)
+			}
 			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
 		default:
 			continue
@@ -56,6 +60,17 @@ func (s *subject) blocked() *Diagnosis {
 		return d
 	}
 	return nil
+}
+
+// storeAdvice takes the way to move the consumers to OFFSET.
+func storeAdvice(problem call.ReadProblem, topic, seek string) string {
+	if problem == call.ObjectLost {
+		return fmt.Sprintf("This does not end by itself. Put back the object that `tapedeck topic get %s` names, "+
+			"from the bucket's versions or a copy. If there is none, give up its messages once the consumers have "+
+			"reached them: %s with the first offset after them.", topic, seek)
+	}
+	return fmt.Sprintf("The consumers are not at fault. Repair the object store, whose error is in "+
+		"`tapedeck topic get %s`.", topic)
 }
 
 func (s *subject) pushBlocked() *Diagnosis {
@@ -173,7 +188,7 @@ func (s *subject) stoppedByLimit() *Diagnosis {
 		if p.Obstacle.Kind != call.ObstacleLimit || backlogOf(p) <= p.Leased {
 			continue
 		}
-		d := &Diagnosis{Cause: Limit, Advice: limitAdvice[p.Obstacle.Limit],
+		d := &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(p.Obstacle.Limit),
 			Summary: fmt.Sprintf("The limit %s holds back partition %d", p.Obstacle.Limit, p.Partition)}
 		if p.Obstacle.Limit == "acked_ranges" || p.Obstacle.Limit == "coordinator_state" {
 			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
@@ -200,17 +215,25 @@ func (s *subject) slowedByLimit() *Diagnosis {
 	default:
 		return nil
 	}
-	return &Diagnosis{Cause: Limit, Advice: limitAdvice[name],
+	return &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(name),
 		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(s.leased))}
 }
 
+func (s *subject) adviseOnLimit(name string) string {
+	switch name {
+	case "max_in_flight":
+		return "Raise --limit if handlers are idle. Otherwise: " + s.speedAdvice(len(s.Partitions))
+	case "max_in_flight_per_member":
+		return "Raise --member-limit if handlers are idle. Otherwise: " + s.speedAdvice(len(s.Partitions))
+	}
+	return limitAdvice[name]
+}
+
 var limitAdvice = map[string]string{
-	"max_in_flight":            "Raise --limit if handlers are idle. Otherwise, add consumers or speed up the handler.",
-	"max_in_flight_per_member": "Raise --member-limit if handlers are idle. Otherwise, add consumers.",
-	"partition_window":         "Give the consumers smaller buffers, or add partitions.",
-	"acked_ranges":             "Find out why that message is not acknowledged.",
-	"coordinator_state":        "Find out why that message is not acknowledged, or delete snapshots.",
-	"isolation":                "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
+	"partition_window":  "Give the consumers smaller buffers, or add partitions. " + beforeAddingPartitions,
+	"acked_ranges":      "Find out why that message is not acknowledged.",
+	"coordinator_state": "Find out why that message is not acknowledged, or delete snapshots.",
+	"isolation":         "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
 }
 
 func (s *subject) unknown() *Diagnosis {

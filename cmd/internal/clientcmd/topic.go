@@ -115,7 +115,8 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		durability = fmt.Sprintf("AT RISK: replicas are down, behind, damaged or low on disk space; can lose %s "+
 			"now, instead of %d", cli.Count(d.GetLossesToleratedNow(), "more node"), d.GetLossesSurvived())
 	case d.GetAtRisk():
-		durability += "; AT RISK: replicas are down, behind, damaged or low on disk space, so this does not hold now"
+		durability = "AT RISK: replicas are down, behind, damaged or low on disk space; with all of them healthy: " +
+			durability
 	}
 	facts := []any{"topic", t.GetName(), "owner", t.GetOwner(), "created", moment(t.GetCreateTime()), "retention", kept}
 	if cleanup.Compacts() {
@@ -136,6 +137,8 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		switch {
 		case x.GetError() != nil:
 			state = x.GetError().GetMessage()
+		case x.GetLacksSpace():
+			state = "PUBLISHES FAIL: disks are nearly full"
 		case x.GetAtRisk():
 			state = "at risk"
 		}
@@ -246,6 +249,8 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	}
 	if err == nil && c.Partitions != nil {
 		p.std.Notef("adding partitions moves keys, so a key's new messages may be consumed before its older ones")
+		p.std.Notef("Kafka consumers with auto.offset.reset=latest skip the records that reach the new partitions " +
+			"before they do; tapedeck group reset with --partitions replays those")
 	}
 	if err == nil && c.Replicas != nil {
 		p.std.Notef("replicas are added or removed in the background; wait for that with: tapedeck cluster rebalance")

@@ -305,7 +305,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 			Bytes: p.Bytes, AtRisk: p.AtRisk, Error: d.wireStatus(p.Err), OffsetAtTime: (*uint64)(p.Located),
 			Compaction: fromCompaction(r.Topic.Cleanup, p.Compaction), Tiering: fromTierStatus(p.Tier),
 			DataLoss: slices.ContainsFunc(p.Warnings, call.IsDataLoss),
-			Gaps:     fromGaps(p.Gaps),
+			Gaps:     fromGaps(p.Gaps), LacksSpace: p.LacksSpace,
 		}
 	}
 	for i := range r.Partitions {
@@ -363,7 +363,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 
 // fromGetSubscription; keep is the topic's retention, now this node's wall clock.
 func (d *Dispatcher) fromGetSubscription(
-	r *call.GetSubscriptionResult, keep time.Duration, now time.Time,
+	r *call.GetSubscriptionResult, keep retentionLimits, now time.Time,
 ) *tapedeckv1.GetSubscriptionResponse {
 	s := fromSubscription(&r.Subscription)
 	out := &tapedeckv1.GetSubscriptionResponse{
@@ -423,7 +423,10 @@ func (d *Dispatcher) fromGetSubscription(
 		if p.OldestTime != 0 {
 			age := max(0, now.Sub(time.Unix(0, int64(p.OldestTime))))
 			sp.OldestUnackedAge = durationpb.New(age)
-			sp.RetentionLeft = durationpb.New(max(0, keep-age))
+			sp.RetentionLeft = durationpb.New(max(0, keep.time-age))
+			if left, isSooner := keep.leftBySize(p, age, r.Description.Health.Window); isSooner {
+				sp.SizeRetentionLeft = durationpb.New(left)
+			}
 			if age >= out.GetOldestUnackedAge().AsDuration() {
 				out.OldestUnackedAge = sp.OldestUnackedAge
 			}
@@ -456,7 +459,7 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 			Id: string(v.ID), Address: v.Address, Disk: uint64(v.Disk), Reachable: v.Reachable,
 			Draining: v.Draining, Leaving: v.Leaving, DiskLow: v.DiskLow, Rack: v.Rack, Failed: v.Health == model.NodeFailed,
 			SupportedVersion: uint32(v.SupportedVersion), PreparedVersion: uint32(v.PreparedVersion),
-			SignOfLife: v.SignOfLife, OtherDirectory: v.OtherDirectory,
+			SignOfLife: v.SignOfLife, OtherDirectory: v.OtherDirectory, DiskStalled: v.ID == r.Self && r.DiskHangs,
 		})
 	}
 	for i := range r.Groups {
@@ -464,6 +467,7 @@ func fromCluster(r *call.GetClusterResult, topics map[model.TopicID]string) *tap
 		v := &tapedeckv1.GroupInfo{
 			Id: uint64(g.ID), Kind: tapedeckv1.GroupKind(g.Kind), Leader: string(g.Leader), Term: g.Term,
 			Partition: uint32(g.Partition), Changing: g.Change.ID != 0, Complete: g.Complete, Pinned: g.Pinned,
+			LacksSpace: g.LacksSpace,
 		}
 		if g.Kind == model.GroupPartition {
 			if v.Topic = topics[g.Topic]; v.Topic == "" {

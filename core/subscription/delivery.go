@@ -243,7 +243,8 @@ func (t *terms) withoutLastAttempts() terms {
 
 // admitsRetry reports whether a failed message may be delivered again.
 func (t *terms) admitsRetry(f *failure) bool {
-	return t.admits.Failed && !(t.yieldsLastAttempts && t.isLastAttempt(f))
+	isYielded := t.yieldsLastAttempts && t.isLastAttempt(f)
+	return t.admits.Failed && !isYielded
 }
 
 func (t *terms) isLastAttempt(f *failure) bool { return f.attempts+1 == t.attempts }

@@ -4,6 +4,10 @@ package subscription
 // caused it, a message can be isolated for its last attempt. isolationOf is the rule. In shared mode, the backlog lists
 // the isolated messages that are ready, and a lease entry gives each to a pull of its own. No other pull takes them.
 
+// maxSharedCrashes is the number of attempts after which a crash isolates a message that has many more. Good messages
+// would otherwise be interrupted until their last one.
+const maxSharedCrashes = 4
+
 // isolation is how far a message is kept from others. Each level includes the ones before it.
 type isolation uint8
 
@@ -16,8 +20,11 @@ const (
 // isolationOf returns what the next delivery of a message needs. f may be nil.
 func (p notedPartition) isolationOf(f *failure, t *terms) isolation {
 	// Probes need no isolation, because they use no attempt.
-	isLastAttempt := f != nil && f.attempts+1 == t.attempts && !t.probing
-	if !isLastAttempt {
+	if f == nil || t.probing {
+		return notIsolated
+	}
+	keepsCrashing := f.cause == causeMemberLost && f.attempts >= maxSharedCrashes && f.attempts < t.attempts
+	if !t.isLastAttempt(f) && !keepsCrashing {
 		return notIsolated
 	}
 	// A nack starts a delay, but a share consumer's leases end with one even if nobody has nacked them.

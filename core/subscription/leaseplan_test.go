@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -20,6 +21,18 @@ func TestSuspectsDoNotOvertakeTheCursor(t *testing.T) {
 			b.wantGave(b.draw("c", 0, 3, 3, "x", "y", "z"), got{1, 2})
 		})
 	}
+}
+
+func TestRepeatedCrashesIsolateAMessageBeforeItsLastAttempt(t *testing.T) {
+	b := configured(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 15, DeadLetterTopic: "dead"})
+	b.Cat.Cluster = compat.V7
+	for attempt := range uint32(maxSharedCrashes) {
+		b.wantGave(b.draw("a", 0, 2, 2), got{0, attempt + 1}, got{1, attempt + 1})
+		b.Advance(model.DefaultSessionTimeout)
+		b.Settle()
+	}
+	b.wantGave(b.draw("a", 0, 2, 2), got{0, maxSharedCrashes + 1})
+	b.wantGave(b.draw("b", 0, 2, 2), got{1, maxSharedCrashes + 1})
 }
 
 func TestAShareGroupIsolatesEveryLastAttempt(t *testing.T) {

@@ -50,11 +50,15 @@ func TestMoreConsumersAreNoRemedyForAHotKeyOrAHungHandler(t *testing.T) {
 	hung.Partitions[0].Partition = 0
 	hung.runs(2 * time.Minute)
 
+	ordered := slowSample()
+	ordered.Description.Members = make([]call.MemberState, len(ordered.Partitions)+1)
+
 	hungGroup := slowGroup()
 	hungGroup.Partitions[0].Progress.UnchangedFor = 2 * time.Minute
 
 	for want, d := range map[string]Diagnosis{
 		"Some consumers are idle, so more will not help":                    Of(&hotKey.GetSubscriptionResult),
+		"use a subscription with --mode shared":                             Of(&ordered.GetSubscriptionResult),
 		"running for 2m on worker-7. If its log shows that it hangs":        Of(&hung.GetSubscriptionResult),
 		"no commit for 2m on mail-1 at /10.0.0.7. If its log shows that it": OfGroup(hungGroup),
 	} {

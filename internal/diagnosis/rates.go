@@ -227,9 +227,13 @@ func (s *subject) speedAdvice(partitionsBehind int) string {
 		return "Speed up the handler. More consumers help only if the backlog has many keys."
 	case s.isShared():
 		return "Add consumers, or speed up the handler."
+	case len(s.Description.Members) > len(s.Partitions):
+		return "Some consumers are idle, because ordered mode gives each partition to only one. If order does not " +
+			"matter, use a subscription with --mode shared. Otherwise, speed up the handler, or add partitions. " +
+			beforeAddingPartitions
 	case partitionsBehind == 1 && len(s.Partitions) > 1:
 		return "Only one partition is behind: speed up the handler, or spread the keys more evenly."
-	case len(s.Description.Members) >= len(s.Partitions):
+	case len(s.Description.Members) == len(s.Partitions):
 		return allPartitionsBusy
 	}
 	return "Add consumers, or speed up the handler."

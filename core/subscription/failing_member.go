@@ -12,7 +12,9 @@ import (
 // A broken member fails each message at once, so it is always free, and would use up all attempts while others work.
 // In shared mode, a member that keeps failing therefore gets no retries while another one is healthy. It still gets
 // untried messages, and now and then one retry, so that it can show that it works again. A long job shows that before
-// it ends: a member that keeps a message through its *probation* gets all retries but the last attempts.
+// it ends: a member that keeps a message through its *probation* gets all retries but the last attempts. A broken
+// worker that exits at each failure returns as a new member. Once one has failed before any success, last attempts
+// therefore go only to members that have shown that they work, if there are any.
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
@@ -35,6 +37,7 @@ const (
 
 // outcomes is what became of a member's latest deliveries.
 type outcomes struct {
+	ackedAt        model.Mono    // 0: never
 	failures       int           // of deliveries from firstFailed on, none of which it has acked
 	firstFailed    uint64        // a delivery
 	slowestFailure time.Duration // among those, from the delivery to the nack
@@ -59,7 +62,14 @@ func (o *outcomes) isOnProbation(now model.Mono) bool {
 
 func (o *outcomes) delivered(now model.Mono) { o.probationFrom = min(o.probationFrom, now) }
 
-func (o *outcomes) acked(delivery uint64) {
+// isProven reports whether the member has acked a message, or has kept one without any failure.
+func (o *outcomes) isProven(now model.Mono, held memberBacklog) bool {
+	keepsMessage := o.failures == 0 && held.leased > 0 && now.Sub(held.since) >= nackTime
+	return o.ackedAt != 0 || keepsMessage
+}
+
+func (o *outcomes) acked(now model.Mono, delivery uint64) {
+	o.ackedAt = now
 	// An older job may have begun before the member broke.
 	if delivery >= o.firstFailed {
 		o.failures = 0
@@ -95,7 +105,7 @@ func (d *sharedDelivery) succeeded(now model.Mono, at place) {
 		return
 	}
 	c.noteSettled(now, held)
-	c.outcomes.acked(held.Delivery)
+	c.outcomes.acked(now, held.Delivery)
 }
 
 // succeeded implements delivery. Only a partition's owner can retry its messages.
@@ -112,6 +122,9 @@ func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
 		c.noteSettled(now, held)
 		leasedAt := d.leaseOf(place{items[i].partition, items[i].offset}).Since
 		c.outcomes.nacked(now, held.Delivery, now.Sub(leasedAt))
+		if c.outcomes.ackedAt == 0 {
+			d.newMemberFailedAt = now
+		}
 	}
 	d.noteReturns(now, items)
 }
@@ -229,7 +242,9 @@ func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *t
 	}
 	b := d.backlog(h, t)
 	held := b.member(session)
-	isBroken := c.outcomes.isFailing() && d.hasHealthyMember(h, t)
+	isBroken := c.outcomes.isFailing() && d.hasHealthyMember(now, b, anyMember)
+	isUnproven := isWithin(d.newMemberFailedAt, now, d.hungAfter()) && !c.outcomes.isProven(now, held)
+	mayBeBroken := isUnproven && d.hasHealthyMember(now, b, provenMember)
 	isStopping := c.outcomes.mayBeStopping() && d.hasRunningMember(now, b, held.leased > 0)
 	yieldsToIdle := c.client != nil && held.leased > 0 && d.prefersIdleMember(now, b)
 	yieldsAll := isStopping || yieldsToIdle || (isBroken && c.outcomes.isOnProbation(now))
@@ -241,7 +256,7 @@ func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *t
 	switch {
 	case yieldsAll && !isInShareGroup:
 		limited = t.withoutRetries()
-	case isBroken || d.mayStopNext(now, c, held):
+	case isBroken || mayBeBroken || d.mayStopNext(now, c, held):
 		limited = t.withoutLastAttempts()
 	default:
 		return t
@@ -271,18 +286,31 @@ func (d *sharedDelivery) hungAfter() time.Duration {
 	return cmp.Or(d.ls.settings.StuckAfter, model.DefaultStuckAfter)
 }
 
+// memberChoice says which members hasHealthyMember considers.
+type memberChoice uint8
+
+const (
+	anyMember memberChoice = iota
+	provenMember
+)
+
 // hasHealthyMember reports whether a member is neither failing nor stopping, and takes messages.
-func (d *sharedDelivery) hasHealthyMember(h host.Group, t *terms) bool {
-	b := d.backlog(h, t)
+func (d *sharedDelivery) hasHealthyMember(now model.Mono, b *backlog, choice memberChoice) bool {
 	for i := range d.st.members {
-		other := d.st.members[i].joined
-		c := d.workers[other]
-		isFailing := c != nil && c.outcomes.isFailing()
-		isAsking := c != nil && isWithin(c.pulls.askedAt, h.Now(), trialInterval)
-		isWorking := b.member(other).leased > 0 && h.Now().Sub(b.member(other).since) < d.hungAfter()
-		isDraining := d.ls.sessions[d.st.members[i].id].drain != nil
-		isStopping := isDraining || (c != nil && c.outcomes.mayBeStopping())
-		if !isFailing && !isStopping && (isAsking || isWorking) {
+		mb := &d.st.members[i]
+		held := b.member(mb.joined)
+		var seen outcomes
+		var askedAt model.Mono
+		if c := d.workers[mb.joined]; c != nil {
+			seen = c.outcomes
+			askedAt = c.pulls.askedAt
+		}
+		// Between a long job's ack and its next pull, a member holds nothing and has not asked for long.
+		isAsking := isWithin(max(askedAt, seen.ackedAt), now, trialInterval)
+		isWorking := held.leased > 0 && now.Sub(held.since) < d.hungAfter()
+		isStopping := d.ls.sessions[mb.id].drain != nil || seen.mayBeStopping()
+		isChosen := choice == anyMember || seen.isProven(now, held)
+		if isChosen && !seen.isFailing() && !isStopping && (isAsking || isWorking) {
 			return true
 		}
 	}

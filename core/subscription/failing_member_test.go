@@ -44,6 +44,27 @@ func TestOnlyALastAttemptAvoidsAFailingMemberOfAShareGroup(t *testing.T) {
 	b.wantGave(b.draw("good", 0, 1, 2), got{1, 5})
 }
 
+func TestAMemberIsHealthyBetweenItsAckAndItsNextPull(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2})
+	busy := b.draw("good", 0, 1, 4)
+	b.giveBack("broken", b.draw("broken", 0, 3, 4), 0, 1, 2, 3)
+	b.pass(2 * trialInterval)
+	b.ackEach("good", busy.Generation, 0)
+	b.wantGave(b.draw("broken", 0, 3, 4))
+}
+
+func TestALastAttemptAvoidsTheNewMemberOfAWorkerThatKeepsRestarting(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 3})
+	busy := b.draw("good", 0, 1, 2)
+	for _, process := range []model.MemberID{"first", "second"} {
+		b.giveBack(process, b.draw(process, 0, 1, 2), 0, 1)
+		b.pass(time.Second)
+	}
+	b.wantGave(b.draw("third", 0, 1, 2))
+	b.ackEach("good", busy.Generation, 0)
+	b.wantGave(b.draw("good", 0, 1, 2), got{1, 3})
+}
+
 func TestAnOlderJobDoesNotClearAFailingMember(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
 	b.draw("good", 0, 1, 5)

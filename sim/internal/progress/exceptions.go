@@ -24,6 +24,11 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	if w.isBroken || (attempts > 0 && yieldsRetry) {
 		return false
 	}
+	// A member without a success may be a broken one that has restarted. A failover forgets the successes.
+	isUnproven := w.succeededAt <= m.healthyFrom && len(w.calls) == 0
+	if isLastAttempt && attempts > 0 && isUnproven && len(m.members)+len(m.stopping) > 1 {
+		return false
+	}
 	// One of Google's subscribers that has a call may be stopping, and would nack it.
 	if isLastAttempt && limit > 1 && w.IsForeign && len(w.calls) > 0 {
 		return false

@@ -28,6 +28,7 @@ type Member struct {
 	keeps            bool // it has what it has prefetched, and gives none of it back
 	isBroken         bool
 	streak           failureStreak
+	succeededAt      time.Duration
 	retrySucceededAt time.Duration
 	exitedAt         time.Duration
 
@@ -179,6 +180,7 @@ func (c *Call) End(outcome Outcome) {
 		case Succeeded:
 			msg.isHandled = true
 			w.streak.succeed(msg)
+			w.succeededAt = now
 			if msg.failures > 0 {
 				w.retrySucceededAt = now
 			}

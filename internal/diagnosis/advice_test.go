@@ -78,3 +78,18 @@ func TestOnlyARecentThrottleExplainsABacklog(t *testing.T) {
 		t.Error("a throttle explains too much")
 	}
 }
+
+func TestAGroupBelowItsLogStartIsResetBeforeItStarts(t *testing.T) {
+	g := stuckGroup()
+	g.Members = nil
+	p := &g.Partitions[0]
+	p.Member = ""
+	p.Progress.UnattendedFor = time.Hour
+	if d := OfGroup(g); d.Cause != NoConsumer || strings.Contains(d.Advice, "reset") {
+		t.Errorf("without a loss: %+v", d)
+	}
+	p.LogStart = model.Offset(p.Offset) + 1
+	if d := OfGroup(g); d.Cause != NoConsumer || !strings.HasPrefix(d.Advice, "First run `tapedeck group reset ") {
+		t.Errorf("after a loss: %+v", d)
+	}
+}

@@ -378,14 +378,14 @@ func (g group) noConsumer() *Diagnosis {
 	if len(g.Members) > 0 {
 		d.Summary = fmt.Sprintf("No member reads partition %d of %s%s, with %s waiting for up to %s.", p.Partition, p.Topic,
 			others(count), FormatMessages(Waiting(p)), FormatDuration(g.age(p)))
-		d.Advice = fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets for it with "+
-			"`tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
+		d.Advice = g.adviseReset() + fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets "+
+			"for it with `tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
 		return d
 	}
 	oldest, _ := g.worst(0, g.age)
 	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", FormatMessages(g.lag()),
 		FormatDuration(g.age(oldest)))
-	d.Advice = "Start a consumer, or delete the group if nothing needs it."
+	d.Advice = g.adviseReset() + "Start a consumer, or delete the group if nothing needs it."
 	return d
 }
 

@@ -2,9 +2,11 @@ package diagnosis
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // Lost is the cause for messages that retention deleted before they were handled.
@@ -23,7 +25,33 @@ func (s *subject) lost() *Diagnosis {
 // GroupLossScope qualifies a group's count, which is no bound for its other partitions.
 const GroupLossScope = "in the partitions that had a committed offset"
 
-func (g group) lost() *Diagnosis { return ofLosses(g.Losses, "committed", GroupLossScope) }
+func (g group) lost() *Diagnosis {
+	d := ofLosses(g.Losses, "committed", GroupLossScope)
+	if d != nil {
+		d.Advice = g.adviseReset() + d.Advice
+	}
+	return d
+}
+
+// adviseReset returns what must precede the start of a consumer whose committed offset has been deleted, or "".
+func (g group) adviseReset() string {
+	var topic string
+	var partitions []string
+	for i := range g.Partitions {
+		p := &g.Partitions[i]
+		isDeleted := p.Located != nil && p.Offset >= 0 && model.Offset(p.Offset) < p.LogStart
+		if isDeleted && p.Member == "" && (topic == "" || topic == p.Topic) {
+			topic = p.Topic
+			partitions = append(partitions, fmt.Sprint(p.Partition))
+		}
+	}
+	if topic == "" {
+		return ""
+	}
+	return fmt.Sprintf("First run `tapedeck group reset %s %s earliest --partitions %s`, or a consumer with "+
+		"auto.offset.reset=latest skips the remaining records too. ", groupArgument(g.Name), topic,
+		strings.Join(partitions, ","))
+}
 
 func ofLosses(l call.LostMessages, handled, scope string) *Diagnosis {
 	if !IsRecentLoss(l) {

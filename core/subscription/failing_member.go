@@ -137,8 +137,7 @@ func (d *sharedDelivery) noteReturns(now model.Mono, items []returned) {
 		if c == nil || !held.Policy.OutlivesSession {
 			continue
 		}
-		mb := d.st.session(held.Session)
-		if isShare := mb != nil && mb.consumer == call.ConsumerShare; !isShare && c.client == nil {
+		if c.client == nil && !d.st.session(held.Session).isShareConsumer() {
 			continue
 		}
 		isFirstReturn := !c.outcomes.mayBeStopping()

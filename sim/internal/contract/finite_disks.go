@@ -141,12 +141,22 @@ func (c *cluster) fill(bytes int, afterEach func()) (refused bool) {
 			afterEach()
 		case err.Reason == model.ReasonDiskFull && c.lacksQuorumWithSpace():
 			return true
+		case c.parent.Excused(world.SpaceRunsOutInPublish, c.ranOutOfSpace(err)):
+			next := c.try(publishTo(0, batch.Message{Payload: make([]byte, size)})).err
+			c.failed("a publish after the space has run out", next, model.ReasonDiskFull)
+			return true
 		default: // also while the leadership moves off a low disk
 			c.require(err.Code == model.ResourceExhausted, "publishing on a disk that fills: %v", err)
 			c.require(c.Loop.Now < c.parent.Loop.Now+10*patience, "publishing does not resume: %v", err)
 		}
 	}
 	return false
+}
+
+// ranOutOfSpace reports whether a publish has timed out because the follower that replaces a stopped one became full.
+func (c *cluster) ranOutOfSpace(err *model.Error) bool {
+	isAnyDown := slices.ContainsFunc(c.Nodes, func(n *world.Node) bool { return !n.Up })
+	return err.Reason == model.ReasonUnknownOutcome && isAnyDown && c.lacksQuorumWithSpace()
 }
 
 func (c *cluster) lacksQuorumWithSpace() bool {

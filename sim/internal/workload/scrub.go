@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 const (
-	// batchOverheadBytes is more than a batch of one message takes besides the padding of its payload.
-	batchOverheadBytes = 200
-	// maxScrubWait keeps a scenario with a tiny rate from overflowing the deadline.
+	// scrubSlack is the time that a scrub may spend on each partition besides the pauses that keep its rate.
+	scrubSlack = time.Second
+	// maxScrubWait limits the run of a scenario with a tiny rate.
 	maxScrubWait = 24 * time.Hour
 )
 
@@ -21,40 +22,51 @@ func (r *Runner) scrubsUnderTraffic() (stuck string) {
 	traffic := r.startTraffic()
 	defer traffic.stop()
 	began := w.Loop.Now
-	within := w.Opts.Liveness
+	slowest := map[*world.Node]*slowestScrub{}
 	for _, n := range w.Nodes {
-		if n.Up {
-			within = max(within, w.Opts.Liveness+r.longestScrub(n))
-		}
+		slowest[n] = &slowestScrub{busyUntil: began + w.Opts.Timing.ScrubEvery, peakBytes: map[model.GroupID]uint64{}}
 	}
-	return r.eventuallyBy(within, within, func() string {
+	for w.Broken == nil {
+		waited := w.Loop.Now - began
+		isWaiting := false
 		for _, n := range w.Nodes {
-			if n.Up && n.Host.Shard().Load().ScrubAge >= w.Loop.Now-began {
-				return fmt.Sprintf("scrub: %s has ended no pass in %v", n.ID, within.Round(time.Second))
+			if !n.Up || n.Host.Shard().Load().ScrubAge < waited {
+				continue
+			}
+			isWaiting = true
+			slowest[n].advance(w, n)
+			if w.Loop.Now >= slowest[n].busyUntil+w.Opts.Liveness || waited >= maxScrubWait {
+				return fmt.Sprintf("scrub: %s has ended no pass in %v", n.ID, waited.Round(time.Second))
 			}
 		}
-		return ""
-	})
+		if !isWaiting {
+			break
+		}
+		w.Run(250*time.Millisecond, nil)
+	}
+	return ""
 }
 
-// longestScrub returns the time in which a node's next pass must end, at the configured rate.
-func (r *Runner) longestScrub(n *world.Node) time.Duration {
-	o, shard := &r.World.Opts, n.Host.Shard()
-	var storedBytes uint64
+// slowestScrub models the slowest pass that keeps the configured rate. It reads each partition as far as that has
+// grown when the pass reaches it. The sizes are measured, because compaction also writes to partitions.
+type slowestScrub struct {
+	next      model.GroupID // the first group that the pass has not reached
+	busyUntil time.Duration
+	peakBytes map[model.GroupID]uint64 // a faster pass may have reached a partition before it shrank
+}
+
+func (s *slowestScrub) advance(w *world.World, n *world.Node) {
+	shard := n.Host.Shard()
 	for _, group := range shard.Replicas() {
-		if m, ok := shard.Replica(group).Machine().(*partition.Machine); ok {
-			storedBytes += m.Bytes()
+		m, ok := shard.Replica(group).Machine().(*partition.Machine)
+		if !ok || group < s.next {
+			continue
+		}
+		s.peakBytes[group] = max(s.peakBytes[group], m.Bytes())
+		if w.Loop.Now >= s.busyUntil {
+			reading := time.Duration(s.peakBytes[group]) * time.Second / time.Duration(w.Opts.Limits.ScrubBytes)
+			s.busyUntil = w.Loop.Now + reading + scrubSlack
+			s.next = group + 1
 		}
 	}
-	readRate := float64(o.Limits.ScrubBytes)
-	writeRate := float64(batchOverheadBytes+o.Load.Payload) / publishEvery.Seconds() // of each topic
-	seconds := o.Timing.ScrubEvery.Seconds() + float64(storedBytes)/readRate
-	// Each partition grows until the pass reaches it.
-	for _, t := range o.Topics {
-		partitions := r.partitions(t.Name)
-		for range partitions {
-			seconds += seconds * writeRate / float64(partitions) / readRate
-		}
-	}
-	return time.Duration(min(seconds, maxScrubWait.Seconds()) * float64(time.Second))
 }

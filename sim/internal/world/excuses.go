@@ -38,11 +38,13 @@ var (
 		"operations/backup.md", "A restore warns if a listed object is missing or truncated."}
 	RecoveryLosesChunks = Excuse{"chunks outlive their references: a recovery's plan has reported their loss",
 		"reference/storage.md", "Without a backup, their surviving copies may not match"}
+	SpaceRunsOutInPublish = Excuse{"a publish on a filling disk gets a definite answer: another replica is down",
+		"reference/storage.md", "If other replicas are down too, the publish ends with `UNKNOWN_OUTCOME`"}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
-		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks}
+		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish}
 )
 
 // Excused returns applies, and records the excuse if that is true.

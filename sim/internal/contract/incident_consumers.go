@@ -24,10 +24,9 @@ func (j *job) at() call.PartitionOffset {
 	return call.PartitionOffset{Partition: j.Partition, Offset: j.Offset}
 }
 
-func (in *incident) noteResponse(q call.Client, err *model.Error) {
-	if _, isAck := q.(*call.Ack); isAck && err != nil && err.Reason == model.ReasonThrottled {
-		in.wasAckThrottled = true
-	}
+func isThrottledAck(q call.Client, err *model.Error) bool {
+	_, isAck := q.(*call.Ack)
+	return isAck && err != nil && err.Reason == model.ReasonThrottled
 }
 
 // nativeConsumer runs handlers as the Go client's Run does.
@@ -60,7 +59,7 @@ func (w *nativeConsumer) step() {
 	}
 	for _, send := range s.Poll(in.now()) {
 		in.Call(in.anyNode(), "consumer", send.Call, send.Deadline, func(result call.ClientResult, err *model.Error) {
-			in.noteResponse(send.Call, err)
+			in.wasAckThrottled = in.wasAckThrottled || isThrottledAck(send.Call, err)
 			s.Done(in.now(), send.ID, result, err)
 		})
 	}
@@ -141,10 +140,24 @@ func (w *detachedConsumer) call(q call.Client, then func(call.ClientResult)) {
 	w.busy = true
 	w.in.Call(w.in.anyNode(), "consumer", q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 		w.busy = false
-		w.in.noteResponse(q, err)
+		w.repeatIfThrottled(q, err)
 		if err == nil {
 			then(result)
 		}
+	})
+}
+
+// repeatIfThrottled repeats an ack while the consumer goes on, as the manual asks and the Pub/Sub listener does.
+func (w *detachedConsumer) repeatIfThrottled(q call.Client, err *model.Error) {
+	in := w.in
+	if in.stopped || !isThrottledAck(q, err) {
+		return
+	}
+	in.wasAckThrottled = true
+	in.Loop.After(5*stepInterval, func() {
+		in.Call(in.anyNode(), "consumer", q, 2*time.Second, func(_ call.ClientResult, err *model.Error) {
+			w.repeatIfThrottled(q, err)
+		})
 	})
 }
 

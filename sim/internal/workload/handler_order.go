@@ -50,14 +50,14 @@ func (r *Runner) checkNewestValues() {
 		if len(r.calls[ref]) == 0 {
 			continue
 		}
-		lastSeek := r.lastSeek(ref)
+		lastSeek := r.lastSeeks(ref)
 		letters := r.deadLetters(ref)
 		var calls []handlerorder.Call
 		for _, c := range r.calls[ref] {
 			m := message{ref, model.Partition(c.Partition), model.Offset(c.Offset)}
 			// Retention, compaction and dead-lettering take messages that were to come again.
 			stored, isRetained := r.finalMessage(m)
-			if c.generation >= lastSeek && !r.unguarded[m] && isRetained && !letters[stored.Payload] {
+			if c.generation >= lastSeek(m.partition) && !r.unguarded[m] && isRetained && !letters[stored.Payload] {
 				calls = append(calls, c.Call)
 			}
 		}
@@ -71,19 +71,22 @@ func (r *Runner) checkNewestValues() {
 	}
 }
 
-// lastSeek returns the generation of a subscription's last seek.
-func (r *Runner) lastSeek(ref string) (generation model.Generation) {
+// lastSeeks returns a function that gives the generation of the last seek of each of a subscription's partitions.
+func (r *Runner) lastSeeks(ref string) func(model.Partition) model.Generation {
+	generations := map[model.Partition]model.Generation{}
 	for i := range r.Recorder.History.Ops {
 		op := &r.Recorder.History.Ops[i]
 		if op.Seek == nil || op.Seek.Subscription != ref {
 			continue
 		}
 		if op.Outcome == checker.OutcomeUnknown {
-			return r.World.Invariants.LastSeek(ref)
+			return func(p model.Partition) model.Generation { return r.World.Invariants.LastSeek(ref, p) }
 		}
-		generation = max(generation, op.Seek.Generation)
+		for _, c := range op.Seek.Cursors {
+			generations[c.Partition] = max(generations[c.Partition], op.Seek.Generation)
+		}
 	}
-	return generation
+	return func(p model.Partition) model.Generation { return generations[p] }
 }
 
 // finalMessage returns a message of the final logs, unless it was removed.

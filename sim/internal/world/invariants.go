@@ -65,7 +65,7 @@ type appliedSubscription struct {
 	index      uint64
 	partitions []subscription.PartitionView
 	generation model.Generation
-	lastSeek   model.Generation // see LastSeek
+	lastSeeks  []model.Generation // by partition; see LastSeek
 }
 
 func (v *Invariants) noteSubscription(id model.SubscriptionID, index uint64, s *subscription.View) {
@@ -74,11 +74,7 @@ func (v *Invariants) noteSubscription(id model.SubscriptionID, index uint64, s *
 	if !newer {
 		return
 	}
-	next := appliedSubscription{id, index, s.Partitions, s.Generation, known.lastSeek}
-	if id != known.id || known.mayHaveSought(s) {
-		next.lastSeek = s.Generation
-	}
-	v.subscriptions[s.Ref] = next
+	v.subscriptions[s.Ref] = appliedSubscription{id, index, s.Partitions, s.Generation, known.seeksUntil(id, s)}
 }
 
 // SubscriptionPartition returns the newest state of a subscription's partition that any replica has applied.

@@ -68,6 +68,7 @@ type command struct {
 	namedTopics []namedTopic
 	logStart    logStart // of kindPrune
 	startsAging bool     // the group records the uses of its offsets from this request on
+	mapVersion  uint64   // for a share group's heartbeat: of the catalog that gives the member its partitions
 }
 
 // commandFields lists the fields that were added to released kinds of commands. A request has its own.
@@ -77,7 +78,9 @@ var commandFields = tagged.Of(
 		codeNamedTopics),
 	tagged.Value(40, "counting lost messages", compat.V7, func(c *command) *logStart { return &c.logStart },
 		codeLogStart),
-	tagged.Value(41, "expiring offsets", compat.V7, func(c *command) *bool { return &c.startsAging }, (*wire.Codec).Bool))
+	tagged.Value(41, "expiring offsets", compat.V7, func(c *command) *bool { return &c.startsAging }, (*wire.Codec).Bool),
+	tagged.Value(42, "a share member's catalog", compat.V7, func(c *command) *uint64 { return &c.mapVersion },
+		wire.Uint[uint64]))
 
 // Code implements wire.Coder.
 func (v *command) Code(c *wire.Codec) {
@@ -216,6 +219,7 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	case *call.JoinGroup:
 		out.resumed, out.err = g.join(req, l)
 	case *call.ConsumerHeartbeat:
+		s.mapVersion = max(s.mapVersion, c.mapVersion)
 		out.reassigned, out.err = g.heartbeat(req, c.namedTopics, l)
 	case *call.SyncGroup:
 		out.err = g.assign(req, l)

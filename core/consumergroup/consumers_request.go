@@ -15,8 +15,8 @@ func (m *Machine) startHeartbeat(h group.Host, w *wait, g *consumerGroup, req *c
 	}
 	converts := g.Type == call.GroupClassic && len(g.members) > 0
 	switch {
-	case req.Revision == 0 && req.Share && checkCatalog(h.Catalog(), req) != nil:
-		m.finish(h, w, nil, checkCatalog(h.Catalog(), req))
+	case req.Revision == 0 && req.Share && checkCatalog(h.Catalog(), req.MapVersion) != nil:
+		m.finish(h, w, nil, checkCatalog(h.Catalog(), req.MapVersion))
 	case req.Revision == 0:
 		h.ReadIndex(w.ref)
 	case converts && h.Catalog().Version() < req.MapVersion: // a topic that the classic members read could look deleted
@@ -67,7 +67,8 @@ func (m *Machine) finishHeartbeat(h group.Host, w *wait, g *consumerGroup, isRea
 	}
 	mb.expires = h.Now().Add(mb.session) // it can have been away when the request arrived
 	if req.Share {
-		m.finish(h, w, shareResponse(h.Catalog(), c), nil)
+		resp, err := shareResponse(h.Catalog(), c, m.state.mapVersion)
+		m.finish(h, w, resp, err)
 		return
 	}
 	if isReassigned || !c.IsRevoking() {

@@ -272,3 +272,19 @@ func TestAConvertedGroupIsNotStableBeforeItsFirstAssignment(t *testing.T) {
 	successor.beat().has("[{1 0} {1 1}]")
 	r.is("Stable 2 1")
 }
+
+func TestALeaderWithAnOldCatalogTakesNoTopicFromAShareMember(t *testing.T) {
+	r := newRig(t, Config{})
+	r.Cat.Cluster = compat.V7
+	a := r.heartbeater("a", "")
+	a.Share, a.RebalanceTimeout, a.HasOwned = true, 0, false
+	a.beat().has("[{1 0} {1 1}]")
+	a.Owned = nil
+	r.Cat.DeleteTopic("t")
+	afterDeletion := r.Cat.V
+	r.Cat.V = 0
+	r.failOver()
+	a.fails(model.ReasonStaleMap)
+	r.Cat.V = afterDeletion
+	a.beat().has("[]")
+}

@@ -148,7 +148,12 @@ func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
 		limits: limits{members: m.config.MaxMembers, bytes: bytes, newMember: newMember}}
 	name, _ := target(w.req)
 	g, _ := m.state.group(name)
-	c.startsAging = g.uses == nil && compat.Active(h.Catalog()) >= compat.V7
+	if compat.Active(h.Catalog()) >= compat.V7 {
+		c.startsAging = g.uses == nil
+		if req, ok := w.req.(*call.ConsumerHeartbeat); ok && req.Share {
+			c.mapVersion = h.Catalog().Version()
+		}
+	}
 	proposed := m.propose(h, c)
 	if !proposed {
 		m.finish(h, w, nil, throttled("the coordinator is not accepting changes right now; try again"))

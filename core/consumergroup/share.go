@@ -70,12 +70,12 @@ func (g *consumerGroup) shareHeartbeat(req *call.ConsumerHeartbeat, l limits) *m
 }
 
 // checkCatalog refuses a heartbeat while the leader's catalog could lack one of the member's topics.
-func checkCatalog(catalog model.Catalog, req *call.ConsumerHeartbeat) *model.Error {
-	if catalog.Version() >= req.MapVersion {
+func checkCatalog(catalog model.Catalog, mapVersion uint64) *model.Error {
+	if catalog.Version() >= mapVersion {
 		return nil
 	}
 	return model.Reasoned(model.Unavailable, model.ReasonStaleMap, 20*time.Millisecond,
-		"the coordinator has metadata version %d, but the request used version %d", catalog.Version(), req.MapVersion)
+		"the coordinator has metadata version %d, but the request used version %d", catalog.Version(), mapVersion)
 }
 
 // ShareAssignment returns the partitions of a share group's member, by topic ID.
@@ -98,12 +98,18 @@ func ShareAssignment(catalog model.Catalog, topics []string) (assigned []call.To
 }
 
 // shareResponse always has the partitions, so the group need not remember which ones a member has heard of.
-func shareResponse(catalog model.Catalog, c *consumerState) *call.ConsumerAssignment {
+// mapVersion is that of the state.
+func shareResponse(catalog model.Catalog, c *consumerState, mapVersion uint64) (call.Response, *model.Error) {
+	assigned := ShareAssignment(catalog, c.subscription.Topics)
+	// A node that has just started can lead before it knows a topic that an earlier leader has assigned.
+	if err := checkCatalog(catalog, mapVersion); err != nil && len(assigned) < len(c.subscription.Topics) {
+		return nil, err
+	}
 	resp := &call.ConsumerAssignment{Epoch: c.Epoch, HasPartitions: true}
-	for _, t := range ShareAssignment(catalog, c.subscription.Topics) {
+	for _, t := range assigned {
 		for _, p := range t.Partitions {
 			resp.Partitions = append(resp.Partitions, call.PartitionID{Topic: t.ID, Partition: p})
 		}
 	}
-	return resp
+	return resp, nil
 }

@@ -20,7 +20,7 @@ type state struct {
 	used       bool // an entry was applied
 	imported   bool // a restore has added groups
 	clock      logtime.Clock
-	mapVersion uint64           // a catalog of this version has had all topics in the offsets
+	mapVersion uint64           // a catalog of this version has had all topics in the offsets and assignments
 	groups     []*consumerGroup // by name
 	bytes      int              // the sum of the groups' sizes
 	owned      map[string]int   // that sum by owner, without zeros

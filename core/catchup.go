@@ -20,6 +20,9 @@ func (h catchUpHost) IsUp(r model.Replica) bool {
 	if r.Node == h.s.cfg.Self {
 		return r.Disk == h.s.self.Disk
 	}
+	if p := h.s.peers.get(r.Node); p != nil && p.cut.IsCut() {
+		return true // other nodes reach it, so its groups can go on without this node
+	}
 	return h.s.peers.replicaIsUp(r)
 }
 

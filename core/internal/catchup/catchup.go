@@ -35,7 +35,7 @@ type Host interface {
 	Catalog() model.Catalog
 	// Leads reports whether the node leads a group.
 	Leads(model.GroupID) bool
-	// IsUp reports whether a replica's node is reachable, with the data directory that holds the replica.
+	// IsUp reports whether a replica's node is known to run, with the data directory that holds the replica.
 	IsUp(model.Replica) bool
 	// Follows reports whether the node's replica has a leader, and has applied all that it knows to be committed.
 	Follows(model.GroupID) bool
@@ -102,10 +102,13 @@ func (t *Tracker) askMetadata() {
 
 func (t *Tracker) startPass(catalog model.Catalog) {
 	isHere := func(r model.Replica) bool { return r.Node == t.host.Self() }
-	lacksQuorum := false
+	lacksQuorum, isRebuilding := false, false
 	for _, g := range catalog.Groups() {
 		switch {
-		case g.ID == model.MetaGroup || t.inSync[g.ID] || !slices.ContainsFunc(g.Replicas, isHere):
+		case g.ID == model.MetaGroup || !slices.ContainsFunc(g.Replicas, isHere):
+		case isHere(g.Change.Add) && g.GoesOnWithout(0, t.host.IsUp):
+			isRebuilding = true // the leader may still count the replica that this node has dropped
+		case t.inSync[g.ID]:
 		case t.host.Leads(g.ID):
 			t.inSync[g.ID] = true
 		case g.GoesOnWithout(0, t.host.IsUp):
@@ -120,7 +123,7 @@ func (t *Tracker) startPass(catalog model.Catalog) {
 		return
 	}
 	quorumMayAppear := lacksQuorum && t.host.Now().Sub(t.firstAt) < connectTime
-	if !quorumMayAppear {
+	if !quorumMayAppear && !isRebuilding {
 		*t = Tracker{host: t.host, due: model.Never, isReady: true}
 	}
 }

@@ -13,19 +13,21 @@ const partition model.GroupID = 7
 type fakeCatalog struct {
 	model.Catalog
 	version uint64
+	change  model.Change
 }
 
 func (c fakeCatalog) Version() uint64 { return c.version }
 
-func (fakeCatalog) Groups() []*model.Group {
+func (c fakeCatalog) Groups() []*model.Group {
 	replicas := []model.Replica{{ID: 1, Node: "a"}, {ID: 2, Node: "b"}, {ID: 3, Node: "c"}}
-	return []*model.Group{{ID: partition, Replicas: replicas}}
+	return []*model.Group{{ID: partition, Replicas: replicas, Change: c.change}}
 }
 
 // fakeNode is node "a". The metadata leader has version 5.
 type fakeNode struct {
 	now                         model.Mono
 	version                     uint64
+	change                      model.Change
 	isAlone, isBehind, isBroken bool
 	missing                     []model.NodeID
 	refusal                     *model.Error
@@ -34,7 +36,7 @@ type fakeNode struct {
 
 func (n *fakeNode) Now() model.Mono              { return n.now }
 func (*fakeNode) Self() model.NodeID             { return "a" }
-func (n *fakeNode) Catalog() model.Catalog       { return fakeCatalog{version: n.version} }
+func (n *fakeNode) Catalog() model.Catalog       { return fakeCatalog{version: n.version, change: n.change} }
 func (*fakeNode) Leads(model.GroupID) bool       { return false }
 func (n *fakeNode) IsUp(r model.Replica) bool    { return r.Node == "a" || !n.isAlone }
 func (n *fakeNode) Follows(g model.GroupID) bool { return g == model.MetaGroup || !n.isBehind }
@@ -68,6 +70,7 @@ func TestReadiness(t *testing.T) {
 	self := []model.NodeID{"a"}
 	noLeader := model.Errorf(model.Unavailable, "no leader")
 	unknownCall := model.Errorf(model.Unimplemented, "a coordinator does not serve this")
+	rebuild := model.Change{Add: model.Replica{ID: 4, Node: "a"}, Remove: 1}
 	for name, c := range map[string]struct {
 		node         fakeNode
 		soon, atLast bool
@@ -75,6 +78,7 @@ func TestReadiness(t *testing.T) {
 		"in sync":                        {fakeNode{version: 5}, true, true},
 		"another replica is behind":      {fakeNode{version: 5, missing: []model.NodeID{"b"}}, true, true},
 		"only the leader knows of a lag": {fakeNode{version: 5, missing: self}, false, false},
+		"a rebuild":                      {fakeNode{version: 5, change: rebuild}, false, false},
 		"an old catalog":                 {fakeNode{version: 4}, false, false},
 		"no leader":                      {fakeNode{version: 5, refusal: noLeader}, false, false},
 		"no quorum":                      {fakeNode{version: 5, isAlone: true}, false, true},

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -377,7 +378,10 @@ func (g *Gateway) mayLead(id model.GroupID) bool {
 	if _, isKnown := g.leader(id); isKnown {
 		return true
 	}
-	canVote := func(r model.Replica) bool { return g.there(r) && !r.IsLost(cat.Nodes()) }
+	canVote := func(r model.Replica) bool {
+		hasOtherDirectory := func(n *model.Node) bool { return n.ID == r.Node && n.Disk != r.Disk }
+		return g.there(r) && !slices.ContainsFunc(cat.Nodes(), hasOtherDirectory)
+	}
 	return gr.GoesOnWithout(0, canVote)
 }
 

@@ -349,9 +349,6 @@ func (g *Group) GoesOnWithout(id ReplicaID, there func(Replica) bool) bool {
 	return up > voters/2
 }
 
-// IsLost reports whether the replica's node is known with another data directory. nodes are the catalog's, by name.
-func (r Replica) IsLost(nodes []*Node) bool { return folderGone(nodes, r) }
-
 // folderGone says that a replica's node is known with another data folder.
 func folderGone(nodes []*Node, r Replica) bool {
 	i, ok := slices.BinarySearchFunc(nodes, r.Node, func(n *Node, id NodeID) int { return cmp.Compare(n.ID, id) })

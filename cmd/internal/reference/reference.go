@@ -39,65 +39,67 @@ func Check(page string, app *kong.Application, common []*kong.Flag, update bool)
 	return fmt.Errorf("%s is out of date; in the repository root, run: %s", page, regenerate)
 }
 
+// render writes an overview of all commands, and then a section for each command that has many options.
 func render(app *kong.Application, common []*kong.Flag) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "## %s\n\n%s\n\n%s", app.Name, app.Help, index(app))
 	prefix := variablePrefix(app)
-	b.WriteString("\nEvery command accepts these flags:\n" + table(flagRows(app.Flags, prefix)))
-	shared := flagRows(common, prefix)
-	sections := []section{{"client flags", "client-flags", shared}}
-	var commands strings.Builder
+	clientFlags := flagRows(common, prefix)
+	sections := []section{{"client flags", "client-flags", clientFlags}}
+	var overview, details strings.Builder
 	var withoutClientFlags []string
 	for _, cmd := range app.Leaves(true) {
-		fmt.Fprintf(&commands, "\n### %s\n\n%s\n\n    %s %s\n",
-			cmd.FullPath(), escape(cmd.Help), app.Name, cmd.Summary())
-		var rows []string
-		for _, arg := range cmd.Positional {
-			if !restatesName.MatchString(arg.Help) {
-				rows = append(rows, row(arg.Summary(), arg, ""))
-			}
-		}
-		rows = append(rows, flagRows(cmd.Flags, prefix)...)
-		own := slices.DeleteFunc(slices.Clone(rows), func(r string) bool { return slices.Contains(shared, r) })
-		hasClientFlags := len(shared) > 0 && len(own)+len(shared) == len(rows)
-		if hasClientFlags {
+		rows := append(argumentRows(cmd), flagRows(cmd.Flags, prefix)...)
+		own := without(rows, clientFlags)
+		if len(own)+len(clientFlags) == len(rows) {
 			rows = own
 		} else {
 			withoutClientFlags = append(withoutClientFlags, "`"+cmd.Path()+"`")
 		}
+		usage := "`" + strings.TrimSuffix(cmd.Summary(), " [flags]") + "`"
+		if len(rows) <= maxInlineOptions {
+			fmt.Fprintf(&overview, "| %s | %s |\n", usage, escape(cmd.Help)+inline(rows))
+			continue
+		}
+		fmt.Fprintf(&overview, "| [%s](#%s) | %s |\n", usage, anchorOf(cmd), escape(cmd.Help))
 		rows, links := linkRepeatedFlags(rows, sections)
-		commands.WriteString(table(rows) + links)
+		fmt.Fprintf(&details, "\n### %s\n%s%s", cmd.FullPath(), table(rows), links)
 		sections = append(sections, section{"flags of `" + cmd.Path() + "`", anchorOf(cmd), rows})
 	}
-	if len(shared) > 0 {
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "## %s\n\n%s\n\n", app.Name, app.Help)
+	b.WriteString("| Command | Description |\n| --- | --- |\n" + overview.String())
+	b.WriteString("\nEvery command accepts these flags:\n" + table(flagRows(app.Flags, prefix)))
+	if len(clientFlags) > 0 {
 		b.WriteString("\n### Client flags\n\nAll commands accept these, except " + strings.Join(withoutClientFlags, ", "))
-		b.WriteString(", whose sections list all their flags.\n" + table(shared))
+		b.WriteString(".\n" + table(clientFlags))
 	}
-	return b.String() + commands.String() + "\n"
+	return b.String() + details.String() + "\n"
 }
 
-// restatesName matches the help of an argument that the usage line already explains.
-var restatesName = regexp.MustCompile(`^(Topic name|Group name|Subscription, as TOPIC/NAME)\.$`)
+// maxInlineOptions is the most options that the overview describes itself. A command with more gets a section.
+const maxInlineOptions = 2
 
-// index links to every command: first those without subcommands, and then one line for each of the others.
-func index(app *kong.Application) string {
-	var single []string
-	var nested strings.Builder
-	for _, top := range app.Children {
-		if top.Hidden {
-			continue
-		}
-		if top.Leaf() {
-			single = append(single, fmt.Sprintf("[`%s`](#%s)", top.Name, anchorOf(top)))
-			continue
-		}
-		var links []string
-		for _, cmd := range top.Leaves(true) {
-			links = append(links, fmt.Sprintf("[`%s`](#%s)", strings.TrimPrefix(cmd.Path(), top.Path()+" "), anchorOf(cmd)))
-		}
-		fmt.Fprintf(&nested, "- `%s`: %s\n", top.Name, strings.Join(links, ", "))
+// inline turns the rows of a table of options into further lines of one cell.
+func inline(rows []string) string {
+	var b strings.Builder
+	for _, r := range rows {
+		name, text, _ := strings.Cut(strings.Trim(r, "| \n"), " | ")
+		fmt.Fprintf(&b, "<br>%s: %s", name, text)
 	}
-	return "- " + strings.Join(single, ", ") + "\n" + nested.String()
+	return b.String()
+}
+
+// restatesName matches the help of an argument that the command's usage already explains.
+var restatesName = regexp.MustCompile(`^((Topic|Group|Snapshot) name|Topic to (publish to|read|search)|` +
+	`Subscription( to \w+)?, as TOPIC/NAME|Partition number|Node ID|Scenario files|Command to describe)\.$`)
+
+func argumentRows(cmd *kong.Node) (rows []string) {
+	for _, arg := range cmd.Positional {
+		if !restatesName.MatchString(arg.Help) {
+			rows = append(rows, row(arg.Summary(), arg, ""))
+		}
+	}
+	return rows
 }
 
 func anchorOf(cmd *kong.Node) string { return strings.ReplaceAll(cmd.FullPath(), " ", "-") }
@@ -108,27 +110,44 @@ type section struct {
 	rows          []string
 }
 
-// minLinkedFlags is the smallest group of flags for which a link is easier to read than the repeated rows.
-const minLinkedFlags = 5
+// minLinkedBytes is the shortest text for which a link is easier to read than the repeated rows.
+const minLinkedBytes = 200
 
 // linkRepeatedFlags removes the groups of flags that earlier sections describe, and returns paragraphs that name them.
 func linkRepeatedFlags(rows []string, earlier []section) (own []string, links string) {
 	var b strings.Builder
 	for _, s := range earlier {
-		var names, others []string
-		for _, r := range rows {
-			if name := longFlag.FindStringSubmatch(r); name != nil && slices.Contains(s.rows, r) {
-				names = append(names, "`"+name[1]+"`")
-			} else {
-				others = append(others, r)
-			}
+		repeated := slices.DeleteFunc(slices.Clone(rows), func(r string) bool {
+			return !longFlag.MatchString(r) || !slices.Contains(s.rows, r)
+		})
+		if len(strings.Join(repeated, "")) < minLinkedBytes {
+			continue
 		}
-		if len(names) >= minLinkedFlags {
-			fmt.Fprintf(&b, "\nAccepts these [%s](#%s): %s.\n", s.title, s.anchor, strings.Join(names, ", "))
-			rows = others
+		rows = without(rows, repeated)
+		link := fmt.Sprintf("[%s](#%s)", s.title, s.anchor)
+		switch missing := flagNames(without(s.rows, repeated)); len(missing) {
+		case 0:
+			fmt.Fprintf(&b, "\nAccepts all %s.\n", link)
+		case 1:
+			fmt.Fprintf(&b, "\nAccepts the %s, except %s.\n", link, missing[0])
+		default:
+			fmt.Fprintf(&b, "\nAccepts these %s: %s.\n", link, strings.Join(flagNames(repeated), ", "))
 		}
 	}
 	return rows, b.String()
+}
+
+func without(rows, unwanted []string) []string {
+	return slices.DeleteFunc(slices.Clone(rows), func(r string) bool { return slices.Contains(unwanted, r) })
+}
+
+func flagNames(rows []string) (names []string) {
+	for _, r := range rows {
+		if name := longFlag.FindStringSubmatch(r); name != nil {
+			names = append(names, "`"+name[1]+"`")
+		}
+	}
+	return names
 }
 
 // longFlag finds the flag's name in a row. The row of a positional argument has none.

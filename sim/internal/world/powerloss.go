@@ -23,6 +23,7 @@ import (
 // A missing fsync loses data only if the power fails within a short window, which a run rarely hits. The
 // power-loss check needs no such luck: right after a remove, rename or truncation, a copy of the disk loses
 // power, and a node must start on that copy with all that the real one has acknowledged.
+// The check leaves the trace unchanged, and skips disks that were corrupted.
 
 const (
 	survivesPowerLoss     = "power loss keeps acknowledged data"

@@ -20,4 +20,7 @@
 //
 // Units: Version is meta's applied raft index; Created is nanoseconds since the
 // Unix epoch by the log's own clock, which never goes back.
+//
+// New partitions are placed in apply, not by the leader, so that the log entry stays the client's request and every
+// replica derives the same result.
 package meta

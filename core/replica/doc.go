@@ -29,4 +29,8 @@
 //     in force there.
 //
 // Times are model.Mono of this node, within one boot.
+//
+// Initial members start at log index 1. A joining replica starts at 0 and needs a snapshot, so it cannot act as an
+// initial member. Its segments are copied before raft gets that snapshot, which needs no durable "installing" state:
+// the raft state stays valid, and a crash loses only the copy.
 package replica

@@ -8,4 +8,7 @@
 // The caller's duties:
 //  1. Reserve space before accepting a batch, from a publisher or from another replica.
 //  2. Take each measurement after the previous one was passed to Measure.
+//
+// Reacting to a failed write would be too late: the journal cannot continue after one, and a node needs its journal to
+// delete anything.
 package diskspace

@@ -17,4 +17,7 @@
 // Invariants:
 //   - A Sender holds at most one message per raft group, and a Receiver at most one message.
 //   - A Receiver returns a message at most once, and only with all of its bytes in order.
+//
+// The split is below raft, and not in a protocol for snapshots alone, because the entry that restores a catalog is
+// large too. The limits on topics and subscriptions multiply to more than a packet.
 package pieces

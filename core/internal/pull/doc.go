@@ -27,6 +27,20 @@
 //
 // A pull reads at most 64 partitions at once. The compressed batches of one response expand to at most
 // 32 MiB, unless there is only one.
+//
+// Pulls overlap instead of forming a stream with credits, so that retries, routing and the simulator treat them as any
+// call. They overlap only in ordered mode: in shared mode, discarded responses would use up delivery attempts.
+//
+// Shared pulls reserve offset ranges of a known backlog, and otherwise queue and reserve message counts. The
+// coordinator learns the end of a log only from pulls, and does not know unread keys. Reservations need no replicated
+// state.
+//
+// At the coordinator's leader a grant is a local call, so no grant needs to outlast its pull. Pulls carry no acks,
+// because their log entries would cost more than the requests saved. A pull that waits takes the end of the log from
+// the leader without a quorum round: a stale end only delays it until that leader steps down.
+//
+// The broker acks filtered messages instead of keeping separate filter positions. That reuses the limits and recovery
+// of acks, and costs a log entry for each pull that skips messages.
 package pull
 
 import (

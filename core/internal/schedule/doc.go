@@ -32,4 +32,7 @@
 // The topics with a message due within ten minutes share the node's memory for windows equally, up to
 // 16 MiB each. A message that exceeds the share is loaded when it is due. Reads and transfers wait for
 // node-wide budgets (memory.go). The bitmap takes at most 12 MiB on each replica.
+//
+// Unlike a position in the order of due times, the bitmap makes cancellations and counts exact. It costs about three
+// bits per message.
 package schedule

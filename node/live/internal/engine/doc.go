@@ -34,4 +34,15 @@
 // The other fast paths are explained in their packages: direct I/O and file reuse in disk/journal,
 // early writeback, syncfs and gradual deletion in disk/osdisk, batching under load in core/session,
 // TLS records in net/tlsnet, and timer slack in node/live/timers (TAPEDECK_TIMERS=exact disables it).
+//
+// # Possible speedups
+//
+//   - Bulk publishing: a format that keeps raft metadata in the segments, so that the journal needs no fsync of its
+//     own, and a raft release that does not copy each proposal on the event loop. Writing the next batches during an
+//     fsync gains nothing on two cores, which are nearly busy.
+//   - Many low-rate clients: fewer journal syncs and client calls per message, which means delaying publishes. Fewer
+//     steps alone save under 5% of the CPU time: that holds for confirming a delivery with only one follower, for
+//     sending acks with the next publish, and for one packet per peer and turn of the event loop.
+//   - Small messages: an API that encodes messages as the application supplies them.
+//   - Consuming: sendfile, with verification in the client and a request for repair.
 package engine

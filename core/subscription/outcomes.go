@@ -32,11 +32,11 @@ func (s scope) countSuccesses(now model.Mono, holder *session, item ackItem) {
 	for _, x := range item.ahead {
 		counts.Succeeded += uint64(x.to - x.from)
 	}
-	s.ls.outcomes.Add(now, counts)
+	s.ls.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 	if holder == nil {
 		return
 	}
-	holder.work.outcomes.Add(now, counts)
+	holder.work.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 	holder.work.succeededAt = now
 	holder.work.settledAt = now
 }
@@ -50,9 +50,9 @@ func (s scope) countFailure(now model.Mono, f *failure, report *failureReport, t
 	if f.exhausted(t.attempts) {
 		counts.GivenUp = 1
 	}
-	s.ls.outcomes.Add(now, counts)
+	s.ls.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 	if holder := s.ls.sessions[report.member]; holder != nil && !f.deferred {
-		holder.work.outcomes.Add(now, counts)
+		holder.work.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 		holder.work.lastError = report.text
 	}
 }
@@ -70,7 +70,8 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 // describeOutcomes adds the facts that need cluster version 7 to a description.
 func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 	now := h.Now()
-	d.Outcomes = s.ls.outcomes.Describe(now)
+	outcomeTime := s.ls.health.OutcomeTime(now)
+	d.Outcomes = s.ls.outcomes.Describe(outcomeTime)
 	for i := range d.Members {
 		member := &d.Members[i]
 		session := s.ls.sessions[member.ID]
@@ -78,7 +79,7 @@ func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 			continue
 		}
 		work := &session.work
-		member.Health = call.MemberHealth{Outcomes: work.outcomes.Describe(now), Error: work.lastError}
+		member.Health = call.MemberHealth{Outcomes: work.outcomes.Describe(outcomeTime), Error: work.lastError}
 		if member.Leased > 0 {
 			member.Health.UnfinishedFor = now.Sub(max(work.settledAt, s.ls.health.ResumedAt()))
 		}

@@ -68,6 +68,9 @@ type holder struct {
 	observedAt  model.Mono
 }
 
+// pause is the time [from, to).
+type pause struct{ from, to model.Mono }
+
 // Tracker measures one subscription. The zero value is ready for use.
 type Tracker struct {
 	observedAt model.Mono // 0: never
@@ -77,8 +80,12 @@ type Tracker struct {
 	partitions []partition
 	holders    map[uint64]*holder
 
+	pausedAt  model.Mono    // 0: there is no pause, or an earlier leader has begun it
+	lastPause pause         // the latest one that has ended
+	skipped   time.Duration // by OutcomeTime, in the pauses that have ended
+
 	resumedAt    model.Mono // the end of the latest pause or outage; 0: none
-	pausedAt     model.Mono // 0: there is no pause, or an earlier leader has begun it
+	recoveredAt  model.Mono // the end of the latest outage; 0: none
 	absentSince  model.Mono // 0: there is a consumer
 	hasReturned  bool       // a consumer has come back since the last success
 	lastSuccess  model.Mono // 0: none
@@ -184,20 +191,26 @@ func (t *Tracker) sample(now model.Mono) {
 func (t *Tracker) Reset() { *t = Tracker{} }
 
 // FailingFor returns how long a message has been failing by its own fault. It takes the ages of the message's
-// first and last failure.
+// first and last failure. The latest pause does not count, but the time before it does: a pause repairs nothing.
 func (t *Tracker) FailingFor(now model.Mono, first, last time.Duration) time.Duration {
-	if t.resumedAt == 0 {
-		return first
+	if t.recoveredAt != 0 {
+		recovered := now.Sub(t.recoveredAt)
+		if last > recovered {
+			return 0
+		}
+		first = min(first, recovered)
 	}
-	resumed := now.Sub(t.resumedAt)
-	if last > resumed {
-		return 0
-	}
-	return min(first, resumed)
+	pausedFor := t.lastPause.to.Sub(max(t.lastPause.from, now.Add(-first)))
+	return first - max(0, pausedFor)
 }
 
-// Resumed follows a pause or an outage, which says nothing about single messages or about the consumers' speed.
+// Resumed follows an outage, which says nothing about single messages or about the consumers' speed.
 func (t *Tracker) Resumed(now model.Mono) {
+	t.recoveredAt = now
+	t.restartRates(now)
+}
+
+func (t *Tracker) restartRates(now model.Mono) {
 	t.resumedAt = now
 	t.sampled = 0
 	for i := range t.partitions {
@@ -227,14 +240,26 @@ func (t *Tracker) Attended(now model.Mono, isAttended bool) {
 // Paused notes the start of an operator's pause.
 func (t *Tracker) Paused(now model.Mono) { t.pausedAt = now }
 
-// Unpaused notes its end. A pause only interrupts the time without progress, or short pauses would hide it for ever.
+// Unpaused notes its end. A pause only interrupts failures and the time without progress, or short pauses would hide
+// them for ever.
 func (t *Tracker) Unpaused(now model.Mono) {
 	for i := range t.partitions {
 		p := &t.partitions[i]
 		p.advancedAt = now.Add(-max(0, t.pausedAt.Sub(p.advancedAt)))
 	}
+	t.skipped = now.Sub(t.OutcomeTime(now))
+	t.lastPause = pause{from: t.pausedAt, to: now}
 	t.pausedAt = 0
-	t.Resumed(now)
+	t.restartRates(now)
+}
+
+// OutcomeTime is the clock for Outcomes. It stops in a pause once the latest outcomes have expired. Failures that
+// continue afterwards therefore join the earlier ones, and those that have ended are no alarm.
+func (t *Tracker) OutcomeTime(now model.Mono) model.Mono {
+	if t.pausedAt != 0 {
+		now = min(now, t.pausedAt.Add(samples*sampleInterval))
+	}
+	return now.Add(-t.skipped)
 }
 
 // ResumedAt returns the end of the latest pause or outage, or 0.

@@ -61,3 +61,26 @@ func TestOnlyTimeRemovesOutcomes(t *testing.T) {
 		}
 	}
 }
+
+func TestAPauseOnlyInterruptsFailures(t *testing.T) {
+	minute := func(n int) model.Mono { return model.Mono(time.Duration(n) * time.Minute) }
+	var tracker Tracker
+	var outcomes Outcomes
+	for at := minute(10); at < minute(12); at = at.Add(time.Second) {
+		outcomes.Add(tracker.OutcomeTime(at), call.OutcomeCounts{Failed: 1})
+	}
+	tracker.Paused(minute(12))
+	tracker.Unpaused(minute(30))
+
+	if got := tracker.FailingFor(minute(31), 21*time.Minute, 19*time.Minute); got != 3*time.Minute {
+		t.Errorf("a message that first failed two minutes before the pause: %v", got)
+	}
+	if got := tracker.FailingFor(minute(31), time.Second, 0); got != time.Second {
+		t.Errorf("a message that first failed after the pause: %v", got)
+	}
+	for at := minute(30); at < minute(31); at = at.Add(time.Second) {
+		if o := outcomes.Describe(tracker.OutcomeTime(at)); o.Earlier.Failed == 0 || o.Latest.Failed > 0 {
+			t.Fatalf("%v after the pause: %+v", at.Sub(minute(30)), o)
+		}
+	}
+}

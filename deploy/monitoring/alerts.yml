@@ -396,6 +396,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} refuses client connections"
           runbook: docs/operations/runbook.md#tapedeckconnectionsrefused
+      - alert: TapedeckPublishQuotaExceeded
+        # A burst is throttled and then recovers. A producer that stays above its quota has no room for its retries.
+        expr: sum by (job) (rate(tapedeck_auth_refusals_total{reason="publish_quota"}[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A quota has kept refusing publishes for ten minutes
+          runbook: docs/operations/runbook.md#tapedeckpublishquotaexceeded
   - name: tapedeck-security
     rules:
       - alert: TapedeckCertificateExpiring

@@ -171,6 +171,7 @@ func (n *Node) start(h engine.Host) {
 		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(), Push: n.push,
 		Refusals: refusals.NewLog(string(cfg.ID), n.log), ServesPubSub: cfg.Adapter != nil,
 	}
+	n.guard.OnPublishThrottle = d.RecordPublishThrottle
 	n.server = httpapi.New(httpapi.Config{
 		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.adapter(d),
 		AllowedOrigins: cfg.AllowedOrigins, GuardBrowsers: cfg.GuardBrowsers, AllowedHosts: cfg.AllowedHosts,

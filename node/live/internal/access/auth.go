@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
@@ -122,6 +123,9 @@ type Guard struct {
 	cfg    Config
 	auth   *authenticator // nil: authentication is off
 	marked bool           // the data directory requires authentication
+
+	// OnPublishThrottle is told of each publish that a quota refuses. It must be set before the first request.
+	OnPublishThrottle func(call.ClientInfo, *model.Error)
 
 	// Set by Start:
 	engine *engine.Engine

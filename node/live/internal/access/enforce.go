@@ -97,6 +97,9 @@ func (g *Guard) Ask(ctx context.Context, c call.Client, wait time.Duration) (cal
 	if err != nil || call.PropertiesOf(c).Audited() {
 		g.auth.record(s, c, cmp.Or(err, partialFailure(result)))
 	}
+	if err != nil && err.Field == "publish_quota" && g.OnPublishThrottle != nil {
+		g.OnPublishThrottle(call.ClientInfo{Address: s.remote, Principal: s.Principal}, err)
+	}
 	return result, err
 }
 

@@ -33,6 +33,9 @@ func TestQuotas(t *testing.T) {
 		must(u.call("Publish", publish))
 		throttled(u, "PublishBatch", methodRules["PublishBatch"].request)
 	}
+	if log := c.log.String(); !strings.Contains(log, "throttled a publisher") || !strings.Contains(log, "principal=bob") {
+		t.Errorf("the log does not name the throttled publishers: %s", log)
+	}
 	must(alice.call("Fetch", `{"topic":"t"}`))
 	throttled(alice, "Pull", `{"subscription":"t/s"}`)
 	must(bob.call("Pull", `{"subscription":"t/s"}`))

@@ -1,6 +1,6 @@
 // Package refusals logs and remembers the errors that end Kafka and Pub/Sub clients, because their libraries often
 // hide the message. Each node has its own Log. A description of a subscription or a group reads those of all nodes.
-// The Log also has the reads that a quota has throttled, of which the coordinators know nothing.
+// The Log also has the calls that a quota has throttled, of which the coordinators know nothing.
 //
 //	log.go     this node's refusals
 //	peers.go   a short-lived copy of the other nodes' refusals

@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 )
 
-// This file tells a diagnosis that a quota holds its consumers back. Only the nodes that they call know that.
+// This file reports the clients that a quota holds back. Only the nodes that they call know that.
 
 // consumeQuota is the Field of the error for a read beyond the quota.
 const consumeQuota = "consume_quota"
@@ -29,6 +29,12 @@ func (d *Dispatcher) recordThrottle(ctx context.Context, c call.Client, err *mod
 	if s := access.SessionOf(ctx); s != nil {
 		d.Refusals.Record("throttled a consumer", cause, call.ClientInfo{Address: s.Remote(), Principal: s.Principal})
 	}
+}
+
+// RecordPublishThrottle logs whose publishes a quota refuses, which the metrics do not say. The guard calls it, because
+// it refuses large requests and Kafka's before they reach the dispatcher.
+func (d *Dispatcher) RecordPublishThrottle(client call.ClientInfo, err *model.Error) {
+	d.Refusals.Record("throttled a publisher", refusals.Cause{Reason: err.Message, Throttled: true}, client)
 }
 
 // withThrottle amends a diagnosis with the newest of its consumers' throttled reads.

@@ -347,6 +347,9 @@ type (
 		Published      uint64
 		PublishedKnown bool
 		Unreadable     ReadProblem // if it is set, Obstacle is a fault and Waits has the error
+		// RecentPublishes is the count from which Published is scaled. TrendPublishes covers the window of
+		// Progress.Trend. Each is zero unless it was measured.
+		RecentPublishes, TrendPublishes Advance
 	}
 	// ListSubscriptions lists definitions, of one topic or all.
 	ListSubscriptions struct {

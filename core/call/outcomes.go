@@ -61,7 +61,17 @@ type PartitionProgress struct {
 	// and that no other message keeps failing.
 	FailsAlone bool
 	Long       Advance // up to now
+	Trend      Advance // the same, for MinTrendWindow to MaxTrendWindow
+	// JobTime is the part of the oldest message's age that is probably due to a job, and not to a wait for a handler.
+	JobTime time.Duration
 }
+
+// A trend shows a deficit of less than a message a minute. It is measured for a backlog of the age TrendAfter.
+const (
+	MinTrendWindow = 5 * time.Minute
+	MaxTrendWindow = 10 * time.Minute
+	TrendAfter     = time.Minute
+)
 
 // LongWindow is the least time that an Advance covers. It shows a small deficit that the usual window hides.
 const LongWindow = 90 * time.Second
@@ -106,6 +116,8 @@ func codePartitionProgress(c *wire.Codec, v *PartitionProgress) {
 	c.Duration(&v.RetriedFor)
 	c.Bool(&v.FailsAlone)
 	codeAdvance(c, &v.Long)
+	codeAdvance(c, &v.Trend)
+	c.Duration(&v.JobTime)
 }
 
 func codeAdvance(c *wire.Codec, v *Advance) {

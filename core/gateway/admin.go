@@ -221,7 +221,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	}
 }
 
-// countPublished sets Published for a partition that is behind. Its rate stays unknown if the lookup fails.
+// countPublished counts the publishes of a partition that is behind. They stay unknown if a lookup fails.
 func countPublished(g *Gateway, rq *request, t *model.Topic, p *call.SubscriptionPartition, health *call.Health,
 	done func(),
 ) {
@@ -231,16 +231,28 @@ func countPublished(g *Gateway, rq *request, t *model.Topic, p *call.Subscriptio
 		done()
 		return
 	}
-	window := call.PublishWindow(health.Window, time.Duration(health.Now-p.OldestTime))
-	req := &call.Locate{Where: model.Start{Kind: model.StartTime, Time: health.Now - model.Wall(window)}}
-	g.askUntil(rq, t.Partitions[p.Partition], req, rq.deadline, func(resp call.Response, err *model.Error) {
-		if err == nil {
+	count := func(window time.Duration, to *call.Advance, next func()) {
+		req := &call.Locate{Where: model.Start{Kind: model.StartTime, Time: health.Now - model.Wall(window)}}
+		g.askUntil(rq, t.Partitions[p.Partition], req, rq.deadline, func(resp call.Response, err *model.Error) {
+			if err != nil {
+				done()
+				return
+			}
 			first := min(resp.(*call.Located).Offset, p.HighWatermark)
-			count := p.KnownGaps().Count(first, p.HighWatermark)
-			p.Published = uint64(math.Round(float64(count) * health.Window.Seconds() / window.Seconds()))
-			p.PublishedKnown = true
+			*to = call.Advance{Window: window, Count: p.KnownGaps().Count(first, p.HighWatermark)}
+			next()
+		})
+	}
+	age := time.Duration(health.Now - p.OldestTime)
+	recent := &p.RecentPublishes
+	count(call.PublishWindow(health.Window, age), recent, func() {
+		p.Published = uint64(math.Round(float64(recent.Count) * health.Window.Seconds() / recent.Window.Seconds()))
+		p.PublishedKnown = true
+		if p.Progress.Trend.Window == 0 || age < call.TrendAfter {
+			done()
+			return
 		}
-		done()
+		count(p.Progress.Trend.Window, &p.TrendPublishes, done)
 	})
 }
 

@@ -89,9 +89,11 @@ func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 	}
 	// Several such messages may have something in common, such as a database shard that is down.
 	mayHaveCommonCause := s.st.hasSeveralRepeatedFailures()
+	keepsOrder := !s.st.shared() || t.keyed
 	for i := range d.Cursors {
 		progress := s.describeProgress(h, model.Partition(i), &d.Cursors[i].Health.Failed)
 		progress.FailsAlone = progress.FailsAlone && !mayHaveCommonCause
+		progress.JobTime = s.ls.health.JobTime(now, model.Partition(i), keepsOrder)
 		d.Cursors[i].Progress = progress
 	}
 }
@@ -123,6 +125,7 @@ func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.Fa
 	stoppedFor, hasAdvanced := s.ls.health.StoppedFor(now, p)
 	out.StoppedFor = stoppedFor
 	out.Long = s.ls.health.Long(now, p)
+	out.Trend = s.ls.health.Trend(now, p)
 	if report := part.notes.find(failed.Offset).report; failed.Present && report != nil {
 		out.FailsAlone = report.failsAlone
 	}

@@ -7,6 +7,7 @@
 //	failures.go  deliveries fail, or messages are given up
 //	stopped.go   work has stopped
 //	rates.go     the backlog gets older
+//	queue.go     the same, by a deficit that shows only over minutes
 //	loss.go      retention has deleted messages before they were handled
 //
 // An outcome that no cause explains is an alarm with the cause Unknown. Without an alarm, the result is a remark on

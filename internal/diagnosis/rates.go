@@ -15,6 +15,8 @@ import (
 const (
 	// BehindAfter is the age of the oldest unacknowledged message from which a partition is behind.
 	BehindAfter = 30 * time.Second
+	// usualWait is how long a message may wait for a handler although the consumers keep up.
+	usualWait = 15 * time.Second
 	// maxCatchUp bounds an estimate, which would otherwise overflow.
 	maxCatchUp = 365 * 24 * time.Hour
 )
@@ -65,13 +67,19 @@ type backlogTrend struct {
 	// steady leaves out the partitions that one message holds up, until that message is an alarm by itself.
 	all, steady           Flow
 	undelivered, returned uint64
+	queue                 standingQueue
 }
 
 // isBad reports whether the backlog grows.
 func (t backlogTrend) isBad(stuckAfter time.Duration) bool {
-	// Long jobs complete too rarely to show their rate in one window.
-	isChronic := t.age >= 2*max(stuckAfter, AlarmAfter) && t.undelivered >= minMessages && t.all.Published > t.all.Acked
-	return t.steady.IsGrowing() || isChronic
+	if t.steady.IsGrowing() {
+		return true
+	}
+	// Long jobs complete too rarely to show their rate in one window, and a small deficit does not show in it.
+	if t.queue.flow.Window > 0 {
+		return t.queue.isGrowing()
+	}
+	return t.age >= 2*max(stuckAfter, AlarmAfter) && t.undelivered >= minMessages && t.all.Published > t.all.Acked
 }
 
 func (t backlogTrend) describe(backlog string) string {
@@ -80,7 +88,7 @@ func (t backlogTrend) describe(backlog string) string {
 
 func (s *subject) trend() backlogTrend {
 	age := func(p *call.SubscriptionPartition) time.Duration {
-		if s.isDeferred(p) {
+		if s.isDeferred(p) || !s.isQueued(p) {
 			return 0
 		}
 		return s.age(p)
@@ -98,13 +106,29 @@ func (s *subject) trend() backlogTrend {
 		}
 		t.all.add(p, s.age(p))
 		t.returned += p.Health.Returned
-		if !s.isHeldUp(p) {
+		if s.isQueued(p) && !s.isHeldUp(p) {
 			t.steady.add(p, s.age(p))
+		}
+		if p.TrendPublishes.Window > 0 {
+			t.queue.add(p, s.health.Window, s.countQueued(p))
 		}
 		t.undelivered += backlogOf(p) - min(backlogOf(p), p.Leased)
 	}
+	if !t.steady.IsGrowing() && t.queue.isGrowing() {
+		t.all = t.queue.flow // the short window may show the opposite
+		t.returned = 0
+	}
 	return t
 }
+
+// waitOf returns how long a partition's oldest message has waited for a handler.
+func (s *subject) waitOf(p *call.SubscriptionPartition) time.Duration {
+	return s.age(p) - min(p.Progress.JobTime, s.stuckAfter)
+}
+
+// isQueued reports whether a partition's age is more than the time of its jobs. Otherwise its backlog is only the jobs
+// that are running, whose number follows the traffic.
+func (s *subject) isQueued(p *call.SubscriptionPartition) bool { return s.waitOf(p) >= usualWait }
 
 // isOverdue reports whether a message has waited for longer than the subscription declares that it may.
 func (s *subject) isOverdue() bool {

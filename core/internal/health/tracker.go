@@ -15,6 +15,9 @@ const (
 	sampleInterval = 10 * time.Second
 	samples        = 4
 	longSamples    = int(call.LongWindow/sampleInterval) + 1
+	// The trend has a sample for each minute.
+	trendEvery   = int(time.Minute / sampleInterval)
+	trendSamples = int(call.MaxTrendWindow / time.Minute)
 
 	// PoisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
 	PoisonAfter = 5 * time.Second
@@ -55,10 +58,12 @@ type partition struct {
 	overtaken   bool       // its holder has completed a later delivery
 	completedAt model.Mono // when Completed last changed
 	unblockedAt model.Mono
-	advancedAt  model.Mono // the last success or move of the cursor, plus the pauses since
-	hasAdvanced bool       // otherwise advancedAt is the start of the measurement
+	blockedFor  time.Duration // before unblockedAt
+	advancedAt  model.Mono    // the last success or move of the cursor, plus the pauses since
+	hasAdvanced bool          // otherwise advancedAt is the start of the measurement
 	succeededTo model.Offset
-	history     [longSamples]Counts // the oldest first
+	history     [longSamples]Counts  // the oldest first
+	trend       [trendSamples]uint64 // a ring of Completed, by the minute since the first sample
 }
 
 // holder is the progress of a session that holds a partition's first lease.
@@ -76,9 +81,10 @@ type Tracker struct {
 	observedAt model.Mono // 0: never
 	changedBy  model.Mono // the time from which the last observation has held
 	sampledAt  model.Mono // of the newest sample
-	sampled    int        // how many are valid
+	sampled    int        // how many were taken since the rates have started
 	partitions []partition
 	holders    map[uint64]*holder
+	jobs       jobTimer
 
 	pausedAt  model.Mono    // 0: there is no pause, or an earlier leader has begun it
 	lastPause pause         // the latest one that has ended
@@ -132,6 +138,7 @@ func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 	if o.Completed != p.Completed {
 		if p.completedAt != 0 && changedBy.Sub(p.completedAt) >= blockedAfter {
 			p.unblockedAt = changedBy
+			p.blockedFor = changedBy.Sub(p.completedAt)
 		}
 		p.completedAt = changedBy
 	}
@@ -163,6 +170,10 @@ func (t *Tracker) update(p *partition, o Observation, changedBy model.Mono) {
 	}
 }
 
+func (p *partition) isUnblocked(now model.Mono) bool {
+	return p.unblockedAt != 0 && now < p.unblockedAt.Add(unblockedFor)
+}
+
 func (p *partition) advance(at model.Mono) {
 	p.advancedAt = max(p.advancedAt, at)
 	p.hasAdvanced = true
@@ -177,13 +188,16 @@ func (t *Tracker) sample(now model.Mono) {
 		due = int(now.Sub(t.sampledAt) / sampleInterval)
 		t.sampledAt = t.sampledAt.Add(time.Duration(due) * sampleInterval)
 	}
-	for range min(due, longSamples) {
+	for range min(due, trendSamples*trendEvery) {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			copy(p.history[:], p.history[1:])
 			p.history[longSamples-1] = p.Counts
+			if t.sampled%trendEvery == 0 {
+				p.trend[t.sampled/trendEvery%trendSamples] = p.Completed
+			}
 		}
-		t.sampled = min(t.sampled+1, longSamples)
+		t.sampled++
 	}
 }
 
@@ -247,6 +261,9 @@ func (t *Tracker) Unpaused(now model.Mono) {
 		p := &t.partitions[i]
 		p.advancedAt = now.Add(-max(0, t.pausedAt.Sub(p.advancedAt)))
 	}
+	if t.pausedAt == 0 {
+		t.recoveredAt = now // nobody knows how much of a failure's time was the pause
+	}
 	t.skipped = now.Sub(t.OutcomeTime(now))
 	t.lastPause = pause{from: t.pausedAt, to: now}
 	t.pausedAt = 0
@@ -276,6 +293,9 @@ func (t *Tracker) StoppedFor(now model.Mono, n model.Partition) (stoppedFor time
 
 // Settled notes that a session has acked or nacked a message.
 func (t *Tracker) Settled(now model.Mono, lease Lease) {
+	if lease.Holder != 0 {
+		t.jobs.settled(now, lease.Since)
+	}
 	if h := t.holders[lease.Holder]; h != nil {
 		h.settledAt = now
 		h.newestLease = max(h.newestLease, lease.Since)
@@ -362,6 +382,18 @@ func (t *Tracker) Long(now model.Mono, n model.Partition) call.Advance {
 		Count: p.Completed - min(p.Completed, p.history[0].Completed)}
 }
 
+// Trend returns what a partition has completed during the trend's window.
+func (t *Tracker) Trend(now model.Mono, n model.Partition) call.Advance {
+	newest := t.sampled - 1
+	firstMinute := max(0, newest/trendEvery-(trendSamples-1))
+	window := now.Sub(t.sampledAt) + time.Duration(newest-firstMinute*trendEvery)*sampleInterval
+	if t.sampled == 0 || window < call.MinTrendWindow {
+		return call.Advance{}
+	}
+	p := &t.partitions[n]
+	return call.Advance{Window: window, Count: p.Completed - min(p.Completed, p.trend[firstMinute%trendSamples])}
+}
+
 // First returns a partition's first lease, as last observed.
 func (t *Tracker) First(p model.Partition) Lease {
 	if int(p) >= len(t.partitions) {
@@ -374,7 +406,7 @@ func (t *Tracker) First(p model.Partition) Lease {
 func (t *Tracker) Describe(now model.Mono, n model.Partition) call.PartitionHealth {
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
-	out.Unblocked = p.unblockedAt != 0 && now < p.unblockedAt.Add(unblockedFor)
+	out.Unblocked = p.isUnblocked(now)
 	if t.sampled >= samples {
 		before := p.history[longSamples-samples]
 		out.Completed = p.Completed - min(p.Completed, before.Completed)

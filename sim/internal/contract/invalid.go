@@ -29,7 +29,8 @@ func invalidRequests(c *cluster) {
 			p := &partitions[i]
 			// These measurements change with time alone.
 			p.Health.IdleFor, p.Health.Running.For, p.Published, p.PublishedKnown = 0, 0, 0, false
-			p.Progress.StoppedFor = 0
+			p.Progress.StoppedFor, p.Progress.JobTime = 0, 0
+			p.RecentPublishes = call.Advance{}
 		}
 		return fmt.Sprint(c.must(&call.ListTopics{}), c.must(&call.ListSubscriptions{}), partitions)
 	}

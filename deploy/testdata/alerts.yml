@@ -153,7 +153,7 @@ TapedeckIssuerUnavailable/with few tokens:
 TapedeckIssuerUnavailable:
   - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
 TapedeckPublishQuotaExceeded:
-  - ['tapedeck_auth_refusals_total{reason="publish_quota"}', 0+0x174 0+600x30, 0+1x200]
+  - ['tapedeck_auth_refusals_total{reason="publish_quota"}', 5+0x200, 0+1x200]
 TapedeckRequestsDenied:
   - ['tapedeck_auth_refusals_total{reason="denied"}', 5+0x200, 5+600x200]
 TapedeckCompactionStalled:

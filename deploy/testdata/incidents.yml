@@ -79,3 +79,7 @@ an abandoned consumer group is no alert:
     'tapedeck_consumer_group_offset': 2x12
     'tapedeck_consumer_group_members': 0x12
   firing: {10m: []}
+a quota throttles a burst, and later refuses a producer for good:
+  series:
+    'tapedeck_auth_refusals_total{reason="publish_quota"}': 0+600x5 3000x5 3000+12x15
+  firing: {6m: [], 11m: [], 18m: [], 25m: [PublishQuotaExceeded]}

@@ -73,3 +73,19 @@ func TestAProcessThatWasStoppedDoesNotBlameItsDisk(t *testing.T) {
 	n.hold = false
 	r.until("the disk to go on", func() bool { return !n.s.Load().DiskHangs })
 }
+
+func TestALateEventLoopDoesNotBlameItsDisk(t *testing.T) {
+	r := newRig(t, 1, Limits{})
+	r.startAll()
+	n := r.nodes["n1"]
+	n.hold = true
+	n.step(Request{ID: 1, Call: &call.Admin{Request: &call.CreateTopic{Name: "orders", Partitions: 1}},
+		Deadline: r.now.Add(time.Hour)})
+	for asked := r.now; r.now.Sub(asked) < 5*time.Second; {
+		r.now = r.now.Add(100 * time.Millisecond)
+		n.step(Tick{Behind: r.now.Sub(asked)}) // the sync's completion is still in the queue
+	}
+	if n.s.Load().DiskHangs {
+		t.Error("the disk counts as stalled")
+	}
+}

@@ -147,8 +147,9 @@ func (j *journalState) tick() {
 	}
 }
 
-func (j *journalState) lookAtDisk() {
-	if j.disk.Look(j.now.Mono, j.base+j.synced, j.durable) {
+// lookAtDisk takes the time up to which events have been handled, because a sync's completion can wait among them.
+func (j *journalState) lookAtDisk(heard model.Mono) {
+	if j.disk.Look(heard, j.base+j.synced, j.durable) {
 		j.cfg.Probe.Hit(probe.DiskHangs)
 		j.logError("the disk has been stalled for %v: transferring leadership to other nodes; "+
 			"check the system log for disk errors, and stop this node if the disk does not recover", j.disk.Stalled())

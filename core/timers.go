@@ -17,7 +17,7 @@ func (s *Shard) visitTimers(v *timerVisitor) {
 	v.withoutWakeUp(func() { s.clockTick() })
 	v.part(func() model.Mono { return s.journal.markAt }, func() { s.journal.tick() })
 	v.part(func() model.Mono { return s.checkpointer.next() }, func() {}) // Step runs it after the groups have settled
-	v.part(func() model.Mono { return s.journal.disk.At }, func() { s.journal.lookAtDisk() })
+	v.part(func() model.Mono { return s.journal.disk.At }, func() { s.journal.lookAtDisk(s.heard) })
 	v.deadline(s.livesAt, func() { s.saveLives() })
 	v.part(func() model.Mono { return s.reader.next() }, func() { s.reader.tick() })
 	v.part(func() model.Mono { return s.tiering.next() }, func() { s.tiering.tick() })

@@ -79,6 +79,7 @@ func lostQuorum(c *cluster) {
 	d.checkMessages()
 	d.checkNewTopic()
 	d.checkNewMessages()
+	d.resumeCompaction()
 	d.admin(&call.ClearLosses{})
 	d.equal("losses after clearing", len(d.must(&call.RecoverCluster{}).(*call.RecoveryStatus).Recorded), 0)
 	if len(d.unreadable) > 0 {

@@ -2,6 +2,7 @@ package contract
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -51,7 +52,7 @@ func (d *disaster) awaitCompaction() {
 func (d *disaster) checkCompacted() {
 	for _, r := range d.plan.Damaged {
 		if r.CompactedPartition != "" {
-			d.must(&call.DeleteRecords{Topic: "c", Before: r.To}) // as the manual says
+			d.deleteCompacted(r.To)
 		}
 	}
 	update := d.keyed("a")
@@ -72,6 +73,25 @@ func (d *disaster) checkCompacted() {
 	})
 	d.awaitCompaction()
 	d.equal("values of a compacted key", d.compactedValues()["a"], []string{string(update.Messages[0].Payload)})
+}
+
+// deleteCompacted is the manual's remedy for a compaction that a recovery has stalled.
+func (d *disaster) deleteCompacted(before model.Offset) {
+	d.Deletable = max(d.Deletable, before)
+	d.must(&call.DeleteRecords{Topic: "c", Before: before})
+}
+
+// resumeCompaction follows the manual if the survivor lists a page that the lost nodes had deleted from the store.
+func (d *disaster) resumeCompaction() {
+	if !d.withoutStore {
+		return
+	}
+	d.wait(5 * time.Second) // for a pass to reach the backup
+	p := d.topic("c").Partitions[0]
+	awaitsPage := p.Compaction != nil && strings.Contains(p.Compaction.Problem, ".page is missing")
+	if d.parent.Excused(world.PageStaysLost, awaitsPage) {
+		d.deleteCompacted(p.HighWatermark)
+	}
 }
 
 func (d *disaster) compactedValues() map[string][]string {

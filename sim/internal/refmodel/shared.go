@@ -85,18 +85,24 @@ func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time
 	// Beside other members, one may be passed over for retries, and for more messages of the keys that it holds.
 	mayYield := certainly && len(d.members) > 1
 	mayYieldRetries := mayYield && m.nacked == failingAfter
+	// Once a member has failed, last attempts may wait for one that has shown that it works.
+	mayYieldLast := mayYield && d.hadNack
+	yields := func(x *message) bool {
+		isLast := x.attempts+1 == d.settings.MaxAttempts
+		return x.attempts > 0 && (mayYieldRetries || (mayYieldLast && isLast))
+	}
 	d.each(func(p, offset int, x *message) {
 		suspects = suspects || d.suspect(x)
 		at, deliverable := s.availability(d, p, offset, certainly)
 		if !deliverable && x.attempts == 0 {
 			skips = max(skips, at)
 		}
-		if !deliverable || x.holder != 0 || (mayYieldRetries && x.attempts > 0) {
+		if !deliverable || x.holder != 0 || yields(x) {
 			return
 		}
 		for _, o := range s.earlier(d, p, offset) {
 			earlier := &d.partitions[p].messages[o]
-			if (mayYield && earlier.holder != 0) || (mayYieldRetries && earlier.attempts > 0) {
+			if (mayYield && earlier.holder != 0) || yields(earlier) {
 				return
 			}
 			after, blocks := s.availability(d, p, o, certainly)
@@ -229,6 +235,7 @@ func (s *step) nackShared(d *sub, q *call.Nack, named positions) []any {
 		holder := d.partitions[named.partition].messages[offsets[i]].holder
 		if m := find(d.members, func(m *member) bool { return m.session == holder }); m != nil {
 			m.nacked = min(m.nacked+1, failingAfter)
+			d.hadNack = true
 		}
 		s.failAttempt(d, named.partition, offsets[i], nackFailure(q), true, q.Delay)
 	}

@@ -6,8 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// CaughtUp reports whether the leaders have found this node's replicas in sync since it started. Groups without a
-// quorum do not count. It stays true.
+// CaughtUp reports whether the leaders have found this node's replicas in sync since it started. It stays true.
 func (s *Shard) CaughtUp() bool { return s.catchUp.IsReady() }
 
 // catchUpHost is the shard as core/internal/catchup sees it.

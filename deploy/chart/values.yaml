@@ -15,7 +15,7 @@ secretName: ""
 # An optional Secret of the type kubernetes.io/tls, for clients that dial its host names.
 publicCertificateSecretName: ""
 
-# Kubernetes does not let an upgrade change these. Expand the volume claims instead.
+# Kubernetes does not let an upgrade change these. The deployment page says how to enlarge the volumes.
 storage:
   size: 100Gi
   className: "" # empty: the default class

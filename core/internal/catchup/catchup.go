@@ -9,7 +9,8 @@
 //  3. A pass that leaves no group open makes the node ready. It then stays ready, so that load or a move cannot make
 //     all nodes unready.
 //
-// Groups without a quorum do not count, because nothing could bring them up to date.
+// Groups without a quorum do not count, because nothing could bring them up to date. A replica that is known to be
+// behind still does, because the quorum may return: it keeps the node unready unless its group is lost for good.
 package catchup
 
 import (
@@ -45,6 +46,15 @@ type Host interface {
 	Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error))
 }
 
+// replicaState is what a group's leader has last said of the node's replica.
+type replicaState uint8
+
+const (
+	unknown replicaState = iota
+	behind
+	inSync
+)
+
 // Tracker follows one start of a node.
 type Tracker struct {
 	host    Host
@@ -53,14 +63,14 @@ type Tracker struct {
 	isReady bool
 
 	catalogVersion uint64 // 0: the metadata leader has not responded
-	inSync         map[model.GroupID]bool
+	replicas       map[model.GroupID]replicaState
 	unasked        []model.GroupID // in this pass
 	asking         int
 }
 
 // New returns a tracker whose first pass is due.
 func New(host Host) *Tracker {
-	return &Tracker{host: host, firstAt: model.Never, inSync: map[model.GroupID]bool{}}
+	return &Tracker{host: host, firstAt: model.Never, replicas: map[model.GroupID]replicaState{}}
 }
 
 // IsReady reports whether the node has caught up since it started.
@@ -102,17 +112,24 @@ func (t *Tracker) askMetadata() {
 
 func (t *Tracker) startPass(catalog model.Catalog) {
 	isHere := func(r model.Replica) bool { return r.Node == t.host.Self() }
-	lacksQuorum, isRebuilding := false, false
+	isWiped := func(r model.Replica) bool { return isHere(r) && !t.host.IsUp(r) }
+	lacksQuorum, awaitsData := false, false
 	for _, g := range catalog.Groups() {
-		switch {
-		case g.ID == model.MetaGroup || !slices.ContainsFunc(g.Replicas, isHere):
-		case isHere(g.Change.Add) && g.GoesOnWithout(0, t.host.IsUp):
-			isRebuilding = true // the leader may still count the replica that this node has dropped
-		case t.inSync[g.ID]:
+		if g.ID == model.MetaGroup || !slices.ContainsFunc(g.Replicas, isHere) {
+			continue
+		}
+		// The leader may still count a replica that this node has dropped.
+		isRebuilding := isHere(g.Change.Add) || slices.ContainsFunc(g.Replicas, isWiped)
+		switch state := t.replicas[g.ID]; {
+		case isRebuilding:
+			awaitsData = awaitsData || !g.Lost(catalog.Nodes())
+		case state == inSync:
 		case t.host.Leads(g.ID):
-			t.inSync[g.ID] = true
+			t.replicas[g.ID] = inSync
 		case g.GoesOnWithout(0, t.host.IsUp):
 			t.unasked = append(t.unasked, g.ID)
+		case state == behind:
+			awaitsData = awaitsData || !g.Lost(catalog.Nodes())
 		default:
 			lacksQuorum = true
 		}
@@ -123,7 +140,7 @@ func (t *Tracker) startPass(catalog model.Catalog) {
 		return
 	}
 	quorumMayAppear := lacksQuorum && t.host.Now().Sub(t.firstAt) < connectTime
-	if !quorumMayAppear && !isRebuilding {
+	if !quorumMayAppear && !awaitsData {
 		*t = Tracker{host: t.host, due: model.Never, isReady: true}
 	}
 }
@@ -136,7 +153,11 @@ func (t *Tracker) askMore() {
 		question := &call.Locate{Where: model.Start{Kind: model.StartLatest}}
 		t.host.Call(id, question, func(resp call.Response, err *model.Error) {
 			t.asking--
-			t.inSync[id] = t.confirms(id, resp, err)
+			if t.confirms(id, resp, err) {
+				t.replicas[id] = inSync
+			} else if err == nil {
+				t.replicas[id] = behind
+			}
 			t.askMore()
 		})
 	}

@@ -14,6 +14,14 @@ type fakeCatalog struct {
 	model.Catalog
 	version uint64
 	change  model.Change
+	isLost  bool
+}
+
+func (c fakeCatalog) Nodes() []*model.Node {
+	if c.isLost {
+		return []*model.Node{{ID: "a", Disk: 2}, {ID: "b", Disk: 2}}
+	}
+	return nil
 }
 
 func (c fakeCatalog) Version() uint64 { return c.version }
@@ -29,16 +37,21 @@ type fakeNode struct {
 	version                     uint64
 	change                      model.Change
 	isAlone, isBehind, isBroken bool
+	isWiped, isLost             bool
 	missing                     []model.NodeID
 	refusal                     *model.Error
 	responses                   []func()
 }
 
-func (n *fakeNode) Now() model.Mono              { return n.now }
-func (*fakeNode) Self() model.NodeID             { return "a" }
-func (n *fakeNode) Catalog() model.Catalog       { return fakeCatalog{version: n.version, change: n.change} }
-func (*fakeNode) Leads(model.GroupID) bool       { return false }
-func (n *fakeNode) IsUp(r model.Replica) bool    { return r.Node == "a" || !n.isAlone }
+func (n *fakeNode) Now() model.Mono  { return n.now }
+func (*fakeNode) Self() model.NodeID { return "a" }
+func (n *fakeNode) Catalog() model.Catalog {
+	return fakeCatalog{version: n.version, change: n.change, isLost: n.isLost}
+}
+func (*fakeNode) Leads(model.GroupID) bool { return false }
+func (n *fakeNode) IsUp(r model.Replica) bool {
+	return (r.Node == "a" && !n.isWiped) || (r.Node != "a" && !n.isAlone)
+}
 func (n *fakeNode) Follows(g model.GroupID) bool { return g == model.MetaGroup || !n.isBehind }
 func (n *fakeNode) IsDamaged(model.GroupID) bool { return n.isBroken }
 
@@ -79,6 +92,8 @@ func TestReadiness(t *testing.T) {
 		"another replica is behind":      {fakeNode{version: 5, missing: []model.NodeID{"b"}}, true, true},
 		"only the leader knows of a lag": {fakeNode{version: 5, missing: self}, false, false},
 		"a rebuild":                      {fakeNode{version: 5, change: rebuild}, false, false},
+		"wiped, and no quorum":           {fakeNode{version: 5, isWiped: true, isAlone: true}, false, false},
+		"wiped, in a lost group":         {fakeNode{version: 5, isWiped: true, isLost: true}, true, true},
 		"an old catalog":                 {fakeNode{version: 4}, false, false},
 		"no leader":                      {fakeNode{version: 5, refusal: noLeader}, false, false},
 		"no quorum":                      {fakeNode{version: 5, isAlone: true}, false, true},
@@ -93,6 +108,22 @@ func TestReadiness(t *testing.T) {
 		if soon != c.soon || tracker.IsReady() != c.atLast {
 			t.Errorf("%s: ready after a second: %t, and after a minute: %t", name, soon, tracker.IsReady())
 		}
+	}
+}
+
+func TestALossOfQuorumDoesNotExcuseAKnownLag(t *testing.T) {
+	n := &fakeNode{version: 5, missing: []model.NodeID{"a"}}
+	tracker := New(n)
+	n.run(tracker, time.Second)
+	n.isAlone = true
+	n.run(tracker, time.Minute)
+	if tracker.IsReady() {
+		t.Error("the node is ready")
+	}
+	n.isAlone, n.missing = false, nil
+	n.run(tracker, time.Second)
+	if !tracker.IsReady() {
+		t.Error("the node is not ready after it has caught up")
 	}
 }
 

@@ -189,3 +189,30 @@ func TestFailoversDoNotRestartAShareConsumersLock(t *testing.T) {
 		b.wantRedeliveries(1)
 	}
 }
+
+func TestAShareConsumerLeavesKeysToTheOtherMembers(t *testing.T) {
+	const keys = 12
+	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
+	b.Cat.Cluster = compat.V7
+	members := []model.MemberID{"a", "b", "c"}
+	for _, m := range members {
+		b.grant(m, 0)
+	}
+	pull := &call.Pull{Consumer: call.ConsumerShare, Detached: &call.Detached{},
+		Buffered: call.Buffered{On: true, OnePerKey: true}}
+	for _, m := range members {
+		req := b.detachedRead(0, 0, 2*keys)
+		req.Member = m
+		req.Consumer, req.Buffered = call.EncodeConsumer(pull, compat.V7)
+		for i := range req.Keys {
+			req.Keys[i] = keyHash(string(rune('a' + i%keys)))
+		}
+		var leased model.Offset
+		for _, r := range must[*call.Delivered](b, req).Ranges {
+			leased += r.To - r.From
+		}
+		if leased == 0 || leased > keys/3 {
+			t.Errorf("member %s has %d of %d keys", m, leased, keys)
+		}
+	}
+}

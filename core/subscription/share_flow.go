@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/shareflow"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -105,4 +106,26 @@ func (d *sharedDelivery) keepFewPartitions(p *leasePull, c *competing, plan *lea
 		}
 		return !kept[s.partition]
 	})
+}
+
+// keepFewKeys limits a share consumer's pull to its share of the keys that it has read. It settles a whole poll before
+// it asks again, so it would otherwise take every key, and leave the other members idle.
+func (d *sharedDelivery) keepFewKeys(p *leasePull, c *competing) {
+	if p.consumer != call.ConsumerShare || !d.st.keyed {
+		return
+	}
+	var deliverable uint64 // at a time
+	seen := map[partitionKey]bool{}
+	for _, span := range p.spans {
+		for _, key := range span.keys {
+			if id := (partitionKey{span.partition, key}); key == lease.NoKey || !seen[id] {
+				seen[id] = true
+				deliverable++
+			}
+		}
+	}
+	if !c.flow.HasCredit(deliverable) {
+		members := uint64(len(d.st.members))
+		p.messages = min(p.messages, (deliverable+members-1)/members)
+	}
 }

@@ -21,6 +21,6 @@
 // messages depends on it. The caller must:
 //
 //  1. Call Ask for every grant, Admit before it proposes a lease, and Delivered when that is applied.
-//  2. Keep a delivery to MaxPartitions, unless the member has credit for it.
+//  2. Keep a delivery to MaxPartitions and to a share of the keys, unless the member has credit for it.
 //  3. Report renewals with Renewed.
 package shareflow

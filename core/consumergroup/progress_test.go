@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func (r *rig) commitAlone(offset int64, deletes bool) {
@@ -49,5 +50,23 @@ func TestDeletedOffsetsAreNotMeasured(t *testing.T) {
 	r.commitAlone(0, true)
 	if g, exists := r.m.state.group("g"); !exists || len(g.progress.partitions) > 0 {
 		t.Errorf("the group exists: %t, with the records %v", exists, g.progress.partitions)
+	}
+}
+
+func TestAnAddedPartitionWithoutAMemberIsUnattended(t *testing.T) {
+	r := newRig(t, Config{})
+	a, b := r.stable("", "")
+	r.expect(a.commit(1), "")
+	r.Cat.PutTopic(&model.Topic{ID: 1, Name: "t", Partitions: make([]model.GroupID, 3)})
+	for range 6 {
+		r.pass(10 * time.Second)
+		r.expect(a.heartbeat(), "")
+		r.expect(b.heartbeat(), "")
+		r.expect(a.commit(1), "")
+	}
+	g, _ := r.m.state.group("g")
+	uncommitted := g.describeUncommitted(r.Host, 0)
+	if added := uncommitted[len(uncommitted)-1]; added.Partition != 2 || added.UnattendedFor < time.Minute {
+		t.Errorf("the added partition is %+v", added)
 	}
 }

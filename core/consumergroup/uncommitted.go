@@ -70,6 +70,9 @@ func (g *consumerGroup) describeUncommitted(h group.Host, unchanged time.Duratio
 			facts.UnchangedFor, facts.UnattendedFor = now.Sub(record.changedAt), now.Sub(record.attendedAt)
 		case len(g.members) == 0: // they left before this leader's election, or before the partition was added
 			facts.UnchangedFor, facts.UnattendedFor = unchanged, unchanged
+		case g.hasAssignments(): // it was added after the last rebalance
+			sinceRebalance := now.Sub(g.progress.rebalanceStart)
+			facts.UnchangedFor, facts.UnattendedFor = sinceRebalance, sinceRebalance
 		}
 		return facts
 	}

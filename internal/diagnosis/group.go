@@ -380,6 +380,11 @@ func (g group) noConsumer() *Diagnosis {
 			others(count), FormatMessages(Waiting(p)), FormatDuration(g.age(p)))
 		d.Advice = g.adviseReset() + fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets "+
 			"for it with `tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
+		isRead := func(other call.GroupPartition) bool { return other.Topic == p.Topic && other.Member != "" }
+		if slices.ContainsFunc(g.Partitions, isRead) {
+			d.Advice = "The group has not rebalanced since the partition was added. Start one more consumer, with a new " +
+				"group.instance.id if the members have one. With auto.offset.reset=latest, it skips the waiting records."
+		}
 		return d
 	}
 	oldest, _ := g.worst(0, g.age)
@@ -438,6 +443,13 @@ func (g group) unmeasured() *Diagnosis {
 				d.Advice = "The group has committed nothing. If it should, read the consumer's log."
 			}
 			return d
+		}
+		if p.Located != nil && p.Offset > 0 && model.Offset(p.Offset) > p.HighWatermark {
+			return &Diagnosis{Cause: Unknown, Topic: p.Topic,
+				Summary: fmt.Sprintf("The committed offset %d of partition %d of %s is beyond its end, %d, so its lag is "+
+					"unknown.", p.Offset, p.Partition, p.Topic, p.HighWatermark),
+				Advice: fmt.Sprintf("Stop the consumers, and run `tapedeck group reset %s %s %d:OFFSET`.",
+					groupArgument(g.Name), p.Topic, p.Partition)}
 		}
 		if Waiting(p) > 0 && p.Backlog.OldestTime == 0 {
 			return &Diagnosis{Cause: Unknown, Summary: fmt.Sprintf(

@@ -89,6 +89,8 @@ func TestOfGroup(t *testing.T) {
 		{"a loss", func(d *description, p *partition) {
 			p.LogStart, d.Losses = 100, call.LostMessages{Count: 98, AtMost: true}
 		}, Lost, true, "(at most 98 messages in the partitions that had a committed offset)"},
+		{"an offset beyond the end", func(_ *description, p *partition) { p.Offset = 1000 }, Unknown, false,
+			"The committed offset 1000 of partition 3 of orders is beyond its end, 100"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
 			"could not be read"},
 		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,

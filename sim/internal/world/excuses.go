@@ -40,13 +40,14 @@ var (
 		"reference/storage.md", "Without a backup, their surviving copies may not match"}
 	SpaceRunsOutInPublish = Excuse{"a publish on a filling disk gets a definite answer: another replica is down",
 		"reference/storage.md", "If other replicas are down too, the publish ends with `UNKNOWN_OUTCOME`"}
-	PageStaysLost = Excuse{"compaction goes on: a recovery without the store has left a lost page", "reference/storage.md",
-		"It cannot if an indexed object is missing"}
+	PageStaysLost = Excuse{"compaction goes on: a recovery without the store has left a lost page",
+		"reference/storage.md", "It cannot if an indexed object is missing"}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
-		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish, PageStaysLost}
+		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish,
+		PageStaysLost}
 )
 
 // Excused returns applies, and records the excuse if that is true.

@@ -44,3 +44,21 @@ func TestTheBreakerAwaitsTheMessagesOfASearch(t *testing.T) {
 		t.Fatal("it stays closed although they have all failed")
 	}
 }
+
+func TestAProbeInALongBufferDelaysNoOtherMember(t *testing.T) {
+	s, g, now := &State{Enabled: true}, &Gate{}, model.Mono(time.Hour)
+	failUntilTripping(s)
+	s.Trip(1)
+	g.Sync(s, now)
+	now = now.Add(2 * time.Second)
+	idle := g.ProbeSent(now, Probe{PartitionOffset: call.PartitionOffset{Offset: 10}}, 0)
+	g.EndProbes(func(Probe) bool { return true })
+	busy := g.ProbeSent(now, Probe{PartitionOffset: call.PartitionOffset{Offset: 11}}, 0)
+	now = now.Add(time.Second)
+	if g.Allowance(now, busy).Untried {
+		t.Error("a member gets a second probe before it has ended the first")
+	}
+	if !g.Allowance(now, idle).Untried {
+		t.Error("an idle member waits for another's probe")
+	}
+}

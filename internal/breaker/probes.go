@@ -58,14 +58,10 @@ func (p *prober) restart(now model.Mono) {
 	p.quickFrom = p.schedule.Next
 }
 
-// awaitsQuick reports whether the last quick probe is still running.
-func (p *prober) awaitsQuick() bool {
-	for i := len(p.recent) - 1; i >= 0; i-- {
-		if p.recent[i].IsQuick {
-			return !p.recent[i].ended
-		}
-	}
-	return false
+// isRunning reports whether the probe with a number has not ended. The number 0 stands for none.
+func (p *prober) isRunning(number uint64) bool {
+	isRecent := number != 0 && number <= p.sent && p.sent-number < uint64(len(p.recent))
+	return isRecent && !p.recent[len(p.recent)-1-int(p.sent-number)].ended
 }
 
 // isSearching reports whether probes have lately found a message that had not been one.
@@ -88,8 +84,8 @@ func (p *prober) countRetry(failed uint64) {
 func (g *Gate) probeTimes(lastProbe uint64) (quickAt, scheduledAt model.Mono) {
 	p := &g.probes
 	quickAt, scheduledAt = max(p.lastAt.Add(quickInterval), p.quickFrom), p.schedule.Next
-	// A slow handler must not pile up probes.
-	if p.awaitsQuick() || g.quick >= MaxQuick {
+	// A slow handler must not pile up probes. The others go on, because this one can lie in a long buffer.
+	if p.isRunning(lastProbe) || g.quick >= MaxQuick {
 		quickAt = max(quickAt, p.quickAt.Add(MaxProbeInterval))
 	}
 	if lastProbe == 0 || lastProbe > p.sent {

@@ -14,7 +14,8 @@ import (
 // untried messages, and now and then one retry, so that it can show that it works again. A long job shows that before
 // it ends: a member that keeps a message through its *probation* gets all retries but the last attempts. A broken
 // worker that exits at each failure returns as a new member. Once one has failed before any success, last attempts
-// therefore go only to members that have shown that they work, if there are any.
+// therefore go only to members that have shown that they work, if there are any. A nack does not count against such a
+// member if the message has failed on two others.
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
@@ -121,12 +122,29 @@ func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
 		}
 		c.noteSettled(now, held)
 		leasedAt := d.leaseOf(place{items[i].partition, items[i].offset}).Since
-		c.outcomes.nacked(now, held.Delivery, now.Sub(leasedAt))
-		if c.outcomes.ackedAt == 0 {
+		isNew := c.outcomes.ackedAt == 0
+		if isNew {
 			d.newMemberFailedAt = now
+		}
+		// Retries go to idle members, so a few bad messages would make all of those count as failing.
+		note := d.noted(items[i].partition).notes.find(items[i].offset)
+		if isNew || !note.hasFailedOnTwoOthers(d.st.nameOf(held.Session)) {
+			c.outcomes.nacked(now, held.Delivery, now.Sub(leasedAt))
 		}
 	}
 	d.noteReturns(now, items)
+}
+
+func (n *failureNote) addFailedOn(member model.MemberID) {
+	if n.failedOn[0] == "" {
+		n.failedOn[0] = member
+	} else if n.failedOn[1] == "" && n.failedOn[0] != member {
+		n.failedOn[1] = member
+	}
+}
+
+func (n *failureNote) hasFailedOnTwoOthers(member model.MemberID) bool {
+	return n.failedOn[1] != "" && n.failedOn[0] != member && n.failedOn[1] != member
 }
 
 // noteReturns marks the streams and share consumers whose leases are about to end without an ack.

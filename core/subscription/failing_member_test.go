@@ -137,3 +137,20 @@ func TestGivenBackMessagesTakeTurnsWithRetries(t *testing.T) {
 	b.wantGave(b.draw("a", 0, 1, 10), got{0, 2})
 	b.wantGave(b.draw("a", 0, 1, 10), got{9, 1})
 }
+
+func TestBadMessagesDoNotMakeEveryIdleMemberFail(t *testing.T) {
+	const end = 7
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 4})
+	b.draw("busy", 0, 1, end)
+	idle := []model.MemberID{"a", "b", "c"}
+	for i, m := range idle {
+		b.ackEach(m, b.draw(m, 0, 1, end).Generation, model.Offset(1+i))
+	}
+	for _, m := range idle {
+		b.pass(time.Second)
+		b.giveBack(m, b.draw(m, 0, 3, end), 0, 4, 5, 6)
+	}
+	b.pass(time.Second)
+	b.wantGave(b.draw("a", 0, 3, end))
+	b.wantGave(b.draw("c", 0, 3, end), got{4, 4}, got{5, 4}, got{6, 4})
+}

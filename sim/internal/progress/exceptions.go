@@ -15,7 +15,9 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 		return owner == w.ID || !isOwned
 	}
 	// Retries wait for a member that is not failing, if there is one. A foreign one that is stopping can look full.
-	isHealthy := func(other *Member) bool { return !other.isFailing() }
+	isHealthy := func(other *Member) bool {
+		return !other.isFailing() || (len(other.calls) > 0 && other.streak.counted < failingAfter)
+	}
 	hasHealthy := slices.ContainsFunc(m.members, isHealthy) || slices.ContainsFunc(m.stopping, isHealthy)
 	limit := int(m.cfg.Settings.MaxAttempts)
 	attempts := max(msg.failures, msg.Attempt)
@@ -55,6 +57,9 @@ func (w *Member) isFailing() bool { return w.streak.failures >= failingAfter }
 // failureStreak describes a member's latest deliveries that have failed.
 type failureStreak struct {
 	failures, calls int
+	// counted is the part of failures that the broker certainly counts. Others may have failed a message before, and
+	// the ack of an earlier call can follow a nack.
+	counted         int
 	firstReceivedAt time.Duration
 	lastFailedAt    time.Duration
 	slowest         time.Duration // from a delivery to its failure
@@ -62,11 +67,14 @@ type failureStreak struct {
 	resumedAt time.Duration
 }
 
-func (s *failureStreak) fail(now time.Duration, msg *Message) {
+func (s *failureStreak) fail(now, succeededAt time.Duration, msg *Message) {
 	if s.failures == 0 {
 		s.firstReceivedAt = msg.receivedAt
 	}
 	s.failures++
+	if msg.failures <= 2 && now > succeededAt+ackDelay {
+		s.counted++
+	}
 	s.lastFailedAt = now
 	s.slowest = max(s.slowest, now-msg.receivedAt)
 	s.resumedAt = 0

@@ -188,7 +188,7 @@ func (c *Call) End(outcome Outcome) {
 			w.Drop(msg)
 		case Failed:
 			msg.failures++
-			w.streak.fail(now, msg)
+			w.streak.fail(now, w.succeededAt, msg)
 			msg.lastFailure = failure{at: now, messages: len(c.messages), outage: m.outage.current()}
 			w.Drop(msg)
 		case Interrupted:

@@ -67,7 +67,7 @@ type trueReader struct {
 	name     string
 	reported uint64
 	returned uint64 // deliveries that have failed; such a message can end without an ack
-	slack    uint64 // losses that were reported in the same step as a seek, whose starting point was never seen
+	slack    uint64 // losses of deleted offsets, and those reported in the step of a seek, whose start was never seen
 	places   map[logName]*truePlace
 }
 
@@ -188,8 +188,9 @@ func (c *lossChecks) look(coordinator *trueCoordinator) {
 		lost := m.Groups().Lost(summary.Name)
 		r := reader(readerName{group: summary.Name}, "group "+summary.Name, lost)
 		for _, at := range r.places { // order: they are independent
-			at.unacked = nil // its offset may be deleted
+			at.unacked = nil
 		}
+		r.forgetDeletedOffsets(d.Offsets)
 		for _, o := range d.Offsets {
 			name := logName{o.TopicID, o.Partition}
 			if o.Offset >= 0 && model.Offset(o.Offset) < c.start(name) {
@@ -215,6 +216,17 @@ func (r *trueReader) place(name logName) *truePlace {
 		r.places[name] = &truePlace{}
 	}
 	return r.places[name]
+}
+
+// forgetDeletedOffsets lets a group lose the same messages again if it commits anew in such a partition.
+func (r *trueReader) forgetDeletedOffsets(offsets []call.GroupOffset) {
+	for name, at := range r.places { // order: it is a sum
+		isOfPlace := func(o call.GroupOffset) bool { return name == logName{o.TopicID, o.Partition} }
+		if !slices.ContainsFunc(offsets, isOfPlace) {
+			r.slack += at.atMost.count()
+			delete(r.places, name)
+		}
+	}
 }
 
 func (p *truePlace) see(unacked offsetSet) {

@@ -179,6 +179,18 @@ func (d *sharedDelivery) suspectStreams(now model.Mono) {
 	}
 }
 
+// inheritedWorkers puts a new leader's Pub/Sub streams on probation, because any of them may be stopping. Members state
+// their kind from cluster version 7.
+func inheritedWorkers(st *subscription) bySession[competing] {
+	workers := bySession[competing]{}
+	for i := range st.members {
+		if mb := &st.members[i]; mb.consumer == call.ConsumerPubSubStream {
+			workers[mb.joined] = &competing{client: newStreamClient(mb), outcomes: outcomes{probationFrom: model.Never}}
+		}
+	}
+	return workers
+}
+
 // countStopping returns the number of members that may be stopping, and of the others that wait for messages.
 func (d *sharedDelivery) countStopping(now model.Mono) (stopping, others int) {
 	for _, c := range d.workers { // order: it only counts
@@ -299,8 +311,8 @@ func (d *sharedDelivery) hasRunningMember(now model.Mono, b *backlog, isNackerBu
 }
 
 // hungAfter bounds the time for which a retry waits for the end of a job.
-func (d *sharedDelivery) hungAfter() time.Duration {
-	return cmp.Or(d.ls.settings.StuckAfter, model.DefaultStuckAfter)
+func (s scope) hungAfter() time.Duration {
+	return cmp.Or(s.ls.settings.StuckAfter, model.DefaultStuckAfter)
 }
 
 // memberChoice says which members hasHealthyMember considers.

@@ -124,3 +124,15 @@ func TestAnAckUnderAnotherNameCountsForTheHolder(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestAFailureAfterAHangDoesNotRestartTheTimeWithoutProgress(t *testing.T) {
+	b := sharedBench(t, 1, model.SubscriptionSettings{StuckAfter: 10 * time.Second, AckDeadline: time.Minute})
+	b.Cat.Cluster = compat.V7
+	d := b.draw("a", 0, 1, 1)
+	b.live("a", 30*time.Second)
+	b.giveBack("a", d, 0, 0)
+	b.live("a", 2*time.Second)
+	if got := b.describe().Cursors[0].Progress; got.StoppedFor < 20*time.Second {
+		t.Errorf("after a hang of 30 seconds: %+v", got)
+	}
+}

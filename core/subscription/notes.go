@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -49,6 +50,7 @@ type failureReport struct {
 	text   string
 	// failsAlone is as in call.PartitionProgress.
 	failsAlone bool
+	heldFor    time.Duration // from the delivery to the failure; 0: unknown
 }
 
 // changes are the effects of an entry that the notes must follow.

@@ -90,8 +90,9 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 			continue
 		}
 		note := nack
-		if first := s.ls.health.First(at.partition); note.member == "" && first.Offset == at.offset {
-			note.member = s.st.nameOf(first.Holder)
+		if first := s.ls.health.First(at.partition); first.Holder != 0 && first.Offset == at.offset {
+			note.member = cmp.Or(note.member, s.st.nameOf(first.Holder))
+			note.heldFor = h.Now().Sub(first.Since)
 		}
 		s.countFailure(h.Now(), f, &note, &t)
 		if f.deferred {

@@ -142,8 +142,16 @@ func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.Fa
 	}
 	if f.failures() == 1 && note.until != 0 {
 		sinceDelay := max(0, now.Sub(note.until))
-		out.StoppedFor = min(out.StoppedFor, sinceDelay)
+		out.StoppedFor = min(out.StoppedFor, sinceDelay+s.overrunOf(note.report))
 		out.RetriedFor = min(out.RetriedFor, sinceDelay)
 	}
 	return out
+}
+
+// overrunOf returns how long a failed delivery had counted as hung. A first failure excuses only the time before that.
+func (s scope) overrunOf(report *failureReport) time.Duration {
+	if report == nil {
+		return 0
+	}
+	return max(0, report.heldFor-s.hungAfter())
 }

@@ -29,6 +29,10 @@ type streamClient struct {
 	stream uint64 // see call.Buffered
 }
 
+func newStreamClient(mb *member) *streamClient {
+	return &streamClient{Tracker: receipt.Resume(mb.extendsOnReceipt)}
+}
+
 // noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
 func (c *competing) noteStream(req *call.Deliver, mb *member) *streamClient {
 	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, req.Buffered)
@@ -36,7 +40,7 @@ func (c *competing) noteStream(req *call.Deliver, mb *member) *streamClient {
 		return nil
 	}
 	if c.client == nil {
-		c.client = &streamClient{Tracker: receipt.Resume(mb.extendsOnReceipt)}
+		c.client = newStreamClient(mb)
 	}
 	if c.client.stream != req.Buffered.Stream {
 		c.client.Lost() // what the earlier stream has sent may be lost

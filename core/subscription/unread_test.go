@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -351,4 +352,18 @@ func TestAFailingStreamYieldsRetriesInAShareGroupsSubscription(t *testing.T) {
 	healthy.take(1)
 	broken.giveBack("anyone", broken.take(2), 0, 1)
 	broken.wantGave(broken.take(2))
+}
+
+func TestANewLeaderKeepsALastAttemptFromABusyStream(t *testing.T) {
+	busy := newStream(t, model.SubscriptionSettings{MaxAttempts: 2})
+	busy.Cat.Cluster = compat.V7
+	busy.stated = call.ConsumerPubSubStream
+	other := &testStream{bench: busy.bench, member: "b", stated: busy.stated}
+	busy.take(1)
+	busy.giveBack("anyone", other.take(2), 0, 1)
+	busy.failover()
+	busy.wantGave(busy.take(1))
+	busy.keepAlive(time.Second)
+	busy.wantGave(busy.take(2))
+	busy.wantGave(other.take(2), got{1, 2})
 }

@@ -117,7 +117,7 @@ func (m *Machine) scope(st *subscription) scope {
 func (m *Machine) delivery(st *subscription) delivery {
 	ls := m.lead.subscription(st.id)
 	if ls.delivery == nil && st.shared() {
-		ls.delivery = &sharedDelivery{scope: m.scope(st), workers: inheritedWorkers(st)}
+		ls.delivery = &sharedDelivery{scope: m.scope(st), workers: bySession[competing]{}}
 	} else if ls.delivery == nil {
 		ls.delivery = &orderedDelivery{scope: m.scope(st), runs: bySession[orderedSession]{}, settleAt: model.Never}
 	}

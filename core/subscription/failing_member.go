@@ -15,7 +15,8 @@ import (
 // it ends: a member that keeps a message through its *probation* gets all retries but the last attempts. A broken
 // worker that exits at each failure returns as a new member. Once one has failed before any success, last attempts
 // therefore go only to members that have shown that they work, if there are any. A nack does not count against such a
-// member if the message has failed on two others.
+// member if the message has failed on two others. Last attempts also wait a minute for a working member to return, as
+// in a deploy, and a new leader takes a moment to see who works.
 //
 // One of Google's libraries that is stopping keeps its stream while its handlers end. It nacks the next response, and
 // reads no further one. After a single nack, a stream therefore leaves retries to the members that wait for messages,
@@ -32,15 +33,18 @@ const (
 	minStopping = 3
 	// nackTime is how long a member that fails at once or is stopping needs to return a message.
 	nackTime = 1500 * time.Millisecond
+	// returnTime is how long a working member may be away while last attempts wait for it.
+	returnTime = time.Minute
 	// maxExpiryJitter bounds the random delay after a message that has failed before expires in a stream.
 	maxExpiryJitter = 2 * time.Second
 )
 
 // outcomes is what became of a member's latest deliveries.
 type outcomes struct {
-	ackedAt        model.Mono    // 0: never
-	failures       int           // of deliveries from firstFailed on, none of which it has acked
-	firstFailed    uint64        // a delivery
+	ackedAt        model.Mono // 0: never
+	failures       int        // of deliveries from firstFailed on, none of which it has acked
+	firstFailed    uint64     // a delivery
+	firstFailedAt  model.Mono
 	slowestFailure time.Duration // among those, from the delivery to the nack
 	trialAt        model.Mono    // the earliest time of its next retry, while it is failing
 	// nackedAfter is the subscription's number of deliveries at the latest nack or expiry of a Pub/Sub stream or a
@@ -89,6 +93,7 @@ func (o *outcomes) read(delivery uint64) {
 func (o *outcomes) nacked(now model.Mono, delivery uint64, heldFor time.Duration) {
 	if o.failures == 0 {
 		o.firstFailed = delivery
+		o.firstFailedAt = now
 	}
 	if !o.isFailing() {
 		o.failures++
@@ -107,6 +112,7 @@ func (d *sharedDelivery) succeeded(now model.Mono, at place) {
 	}
 	c.noteSettled(now, held)
 	c.outcomes.acked(now, held.Delivery)
+	d.lastToSucceed = &c.outcomes
 }
 
 // succeeded implements delivery. Only a partition's owner can retry its messages.
@@ -179,16 +185,18 @@ func (d *sharedDelivery) suspectStreams(now model.Mono) {
 	}
 }
 
-// inheritedWorkers puts a new leader's Pub/Sub streams on probation, because any of them may be stopping. Members state
-// their kind from cluster version 7.
-func inheritedWorkers(st *subscription) bySession[competing] {
-	workers := bySession[competing]{}
-	for i := range st.members {
-		if mb := &st.members[i]; mb.consumer == call.ConsumerPubSubStream {
-			workers[mb.joined] = &competing{client: newStreamClient(mb), outcomes: outcomes{probationFrom: model.Never}}
+// inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping;
+// members state their kind from cluster version 7.
+func (d *sharedDelivery) inheritMembers(now model.Mono) {
+	for i := range d.st.members {
+		if mb := &d.st.members[i]; mb.consumer == call.ConsumerPubSubStream {
+			d.workers[mb.joined] = &competing{client: newStreamClient(mb), outcomes: outcomes{probationFrom: model.Never}}
 		}
 	}
-	return workers
+	if d.st.hasFailures() {
+		d.inheritedFailuresAt = now
+		d.newMemberFailedAt = now
+	}
 }
 
 // countStopping returns the number of members that may be stopping, and of the others that wait for messages.
@@ -285,12 +293,24 @@ func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *t
 	switch {
 	case yieldsAll && !isInShareGroup:
 		limited = t.withoutRetries()
-	case isBroken || mayBeBroken || d.mayStopNext(now, c, held):
+	case isBroken || mayBeBroken || d.awaitsWorkingMember(now, c) || d.mayStopNext(now, c, held):
 		limited = t.withoutLastAttempts()
 	default:
 		return t
 	}
 	return &limited
+}
+
+// awaitsWorkingMember reports whether a member that may work is absent or not known yet.
+func (d *sharedDelivery) awaitsWorkingMember(now model.Mono, c *competing) bool {
+	if len(d.st.members) > 1 && isWithin(d.inheritedFailuresAt, now, nackTime) {
+		return true
+	}
+	other := d.lastToSucceed
+	if !c.outcomes.isFailing() || other == nil || other.isFailing() {
+		return false
+	}
+	return other.ackedAt > c.outcomes.firstFailedAt && isWithin(other.ackedAt, now, returnTime)
 }
 
 // mayStopNext reports whether a member is a busy stream that has been suspected, and has shown nothing since.

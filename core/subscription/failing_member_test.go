@@ -154,3 +154,28 @@ func TestBadMessagesDoNotMakeEveryIdleMemberFail(t *testing.T) {
 	b.wantGave(b.draw("a", 0, 3, end))
 	b.wantGave(b.draw("c", 0, 3, end), got{4, 4}, got{5, 4}, got{6, 4})
 }
+
+func TestLastAttemptsWaitForAWorkingMemberToReturn(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2})
+	busy := b.draw("good", 0, 1, 4)
+	b.giveBack("broken", b.draw("broken", 0, 3, 4), 0, 1, 2, 3)
+	b.pass(time.Second)
+	b.ackEach("good", busy.Generation, 0)
+	b.live("broken", returnTime/2) // the other's session ends
+	b.wantGave(b.draw("broken", 0, 3, 4))
+	b.live("broken", returnTime/2+time.Second)
+	b.wantGave(b.draw("broken", 0, 3, 4), got{1, 2}, got{2, 2}, got{3, 2})
+}
+
+func TestANewLeaderKeepsLastAttemptsFromAnUnprovenMember(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2})
+	busy := b.draw("good", 0, 1, 4)
+	b.giveBack("broken", b.draw("broken", 0, 3, 4), 0, 1, 2, 3)
+	b.failover()
+	for range 4 {
+		b.pass(time.Second)
+		b.wantGave(b.draw("broken", 0, 3, 4))
+	}
+	b.ackEach("good", busy.Generation, 0)
+	b.wantGave(b.draw("good", 0, 3, 4), got{1, 2}, got{2, 2}, got{3, 2})
+}

@@ -359,11 +359,12 @@ func TestANewLeaderKeepsALastAttemptFromABusyStream(t *testing.T) {
 	busy.Cat.Cluster = compat.V7
 	busy.stated = call.ConsumerPubSubStream
 	other := &testStream{bench: busy.bench, member: "b", stated: busy.stated}
-	busy.take(1)
+	running := busy.take(1)
 	busy.giveBack("anyone", other.take(2), 0, 1)
 	busy.failover()
 	busy.wantGave(busy.take(1))
-	busy.keepAlive(time.Second)
+	busy.keepAlive(2 * nackTime)
 	busy.wantGave(busy.take(2))
-	busy.wantGave(other.take(2), got{1, 2})
+	busy.ackNamed(running, 0)
+	busy.wantGave(busy.take(2), got{1, 2})
 }

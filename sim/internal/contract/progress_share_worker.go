@@ -152,7 +152,9 @@ func (w *shareWorker) receive(s *brokerSession, pulled *call.PullResult) {
 				Types: []sharegroup.AckType{sharegroup.Accept}})
 			got.keys = appendKeys(got.keys, &x)
 			for o := x.From; o < x.To; o++ {
-				got.messages = append(got.messages, r.monitor.Message(x.Partition, o))
+				m := r.monitor.Message(x.Partition, o)
+				m.Attempt = int(x.Attempt)
+				got.messages = append(got.messages, m)
 			}
 		}
 		got.accepts = append(got.accepts, accepts)

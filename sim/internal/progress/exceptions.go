@@ -26,6 +26,9 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	if w.isBroken || (attempts > 0 && yieldsRetry) {
 		return false
 	}
+	if isLastAttempt && attempts > 0 && w.isFailing() && m.hasOtherSucceededLately(w) {
+		return false
+	}
 	// A member without a success may be a broken one that has restarted. A failover forgets the successes.
 	isUnproven := w.succeededAt <= m.healthyFrom && len(w.calls) == 0
 	if isLastAttempt && attempts > 0 && isUnproven && len(m.members)+len(m.stopping) > 1 {
@@ -40,13 +43,20 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	if m.hasCrashed && m.cfg.Settings.MaxAttempts > 0 && len(w.calls) > 0 {
 		return false
 	}
-	// With key order, a batch consumer runs one call per partition.
+	// With key order, a batch consumer runs one call per partition. While it fails, retries of the busy partitions can
+	// fill its buffer; it is not healthy then.
 	if w.MaxBatch > 0 && m.cfg.Settings.KeyOrdered {
-		return !slices.ContainsFunc(w.calls, func(c *Call) bool {
+		return !w.isFailing() && !slices.ContainsFunc(w.calls, func(c *Call) bool {
 			return slices.ContainsFunc(c.messages, func(running *Message) bool { return running.Partition == msg.Partition })
 		})
 	}
 	return true
+}
+
+// hasOtherSucceededLately reports whether a working member may be about to return.
+func (m *Monitor) hasOtherSucceededLately(w *Member) bool {
+	const returnTime = time.Minute
+	return m.lastAckAt > w.succeededAt+ackDelay && m.cfg.Now() < m.lastAckAt+returnTime
 }
 
 // failingAfter is the number of failed deliveries in a row after which a member is not healthy.
@@ -132,6 +142,7 @@ func (m *Message) isKept() bool {
 // withoutExceptions removes the startable messages that have no deadline, and restarts their clocks.
 func (m *Monitor) withoutExceptions(startable []*Message) []*Message {
 	pools := probePoolsOf(startable)
+	pools.minGoodShare = m.minGoodShareOfUntried()
 	return slices.DeleteFunc(startable, func(msg *Message) bool {
 		mayLookLikeOutage := m.outage.isOn || msg.IsBad || pools.hide(msg)
 		isExcepted := msg.isKept() || (m.hasBreaker() && mayLookLikeOutage)
@@ -145,14 +156,22 @@ func (m *Monitor) withoutExceptions(startable []*Message) []*Message {
 // These are the numbers of messages of which one must be good, for samples to find it in time. Good untried messages
 // lie together, behind a burst or between two. Good failed ones are scattered, so evenly spread samples can miss them.
 const (
-	minGoodShareOfUntried = 50
-	minGoodShareOfFailed  = 10
+	minGoodShareAtFullRate = 50
+	minGoodShareOfFailed   = 10
 )
+
+// minGoodShareOfUntried is lower with slow handlers, because a member runs one probe at a time.
+func (m *Monitor) minGoodShareOfUntried() int {
+	const fullRateInterval = time.Second / 4
+	interval := max(fullRateInterval, m.longestCall/time.Duration(max(1, len(m.members))))
+	return max(1, int(minGoodShareAtFullRate*fullRateInterval/interval))
+}
 
 // probePools counts the messages from which an open breaker takes its probes.
 type probePools struct {
 	untried, failed pool
 	newestUntried   *Message
+	minGoodShare    int // of the untried ones
 }
 
 type pool struct{ good, bad int }
@@ -187,5 +206,5 @@ func (p *probePools) hide(msg *Message) bool {
 	if msg.failures > 0 {
 		return p.untried.bad > 0 || p.failed.hasFewerGoodThanOneIn(minGoodShareOfFailed)
 	}
-	return p.untried.hasFewerGoodThanOneIn(minGoodShareOfUntried) && p.newestUntried.IsBad
+	return p.untried.hasFewerGoodThanOneIn(p.minGoodShare) && p.newestUntried.IsBad
 }

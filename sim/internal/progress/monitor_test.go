@@ -182,7 +182,7 @@ var monitorCases = []struct {
 	{"a good message is hidden among bad ones", withBreaker, func(f *fixture) {
 		f.join("a")
 		f.good("")
-		for range minGoodShareOfUntried {
+		for range minGoodShareAtFullRate {
 			f.Publish(0, "", true)
 		}
 		f.pass(60)

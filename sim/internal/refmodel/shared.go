@@ -85,8 +85,8 @@ func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time
 	// Beside other members, one may be passed over for retries, and for more messages of the keys that it holds.
 	mayYield := certainly && len(d.members) > 1
 	mayYieldRetries := mayYield && m.nacked == failingAfter
-	// Once a member has failed, last attempts may wait for one that has shown that it works.
-	mayYieldLast := mayYield && d.hadNack
+	// After a nack or a failover, last attempts may wait for a member that has shown that it works.
+	mayYieldLast := (mayYield && d.hadNack) || (certainly && (d.inherited != 0 || m.nacked == failingAfter))
 	yields := func(x *message) bool {
 		isLast := x.attempts+1 == d.settings.MaxAttempts
 		return x.attempts > 0 && (mayYieldRetries || (mayYieldLast && isLast))

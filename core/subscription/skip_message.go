@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -31,7 +30,7 @@ type skipMessageCommand struct {
 	messages   intervals
 	lastErrors []handlerError // ascending
 
-	held []place // not encoded: those of the messages whose handlers may run, as the proposer saw it
+	held []heldMessage // not encoded: those of the messages whose handlers may run, as the proposer saw it
 }
 
 type handlerError struct {
@@ -227,31 +226,6 @@ func (s *subscription) revoke(p model.Partition, offsets ...model.Offset) {
 	}
 }
 
-// recentSkips are the messages that an operator has skipped, for the members whose handlers may still run.
-// A failover forgets them.
-type recentSkips struct {
-	messages []call.PartitionOffset
-	latest   model.Mono
-}
-
-const maxRecentSkips = 1000
-
-func (r *recentSkips) add(now model.Mono, at place) {
-	if len(r.messages) == maxRecentSkips {
-		r.messages = r.messages[1:]
-	}
-	r.messages = append(r.messages, call.PartitionOffset{Partition: at.partition, Offset: at.offset})
-	r.latest = now
-}
-
-// list returns them until every member has sent a heartbeat or lost its session.
-func (r *recentSkips) list(now model.Mono, session time.Duration) []call.PartitionOffset {
-	if now > r.latest.Add(2*session) {
-		r.messages = nil
-	}
-	return slices.Clone(r.messages)
-}
-
 func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.SkipDelivery) {
 	if err := st.inRange(req.Partition); err != nil {
 		m.confirm(h, w, nil, err)
@@ -270,7 +244,7 @@ func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.S
 	part := m.noted(st, req.Partition)
 	if c.end == 0 {
 		c.lastError = part.lastError(req.Offset)
-		c.held = []place{c.at}
+		c.held = []heldMessage{{c.at, part.leases.Find(req.Offset)}}
 	} else {
 		c.describeRange(st, part)
 	}
@@ -285,7 +259,7 @@ func (v *skipMessageCommand) describeRange(st *subscription, part notedPartition
 		// An ordered member starts with the lowest offsets.
 		mayRun := !st.shared() || part.leases.IsLeased(o)
 		if mayRun && len(v.held) < maxRecentSkips {
-			v.held = append(v.held, place{v.at.partition, o})
+			v.held = append(v.held, heldMessage{place{v.at.partition, o}, part.leases.Find(o)})
 		}
 		text := part.lastError(o)
 		if text != "" && !v.discard && errorBytes+len(text) <= maxSkipErrorBytes {
@@ -310,8 +284,8 @@ func (p notedPartition) lastError(o model.Offset) string {
 func (m *Machine) skipMessageApplied(h host.Group, p *proposal, c *skipMessageCommand, out outcome) {
 	if c.cause != causeBreaker {
 		if out.err == nil {
-			for _, at := range c.held {
-				m.lead.subscription(c.id).skips.add(h.Now(), at)
+			for _, held := range c.held {
+				m.lead.subscription(c.id).skips.add(h.Now(), held)
 			}
 		}
 		m.finish(h, p.waits[0], c.response(out), out.err)

@@ -172,12 +172,16 @@ func (d *sharedDelivery) noteReturns(now model.Mono, items []returned) {
 	}
 }
 
-// suspectStreams puts all streams on probation when the number of stopping members reaches minStopping. Further
-// returns do not, or frequent bad messages would keep their own last attempts from every stream.
+// suspectStreams puts all streams on probation when the number of stopping members reaches minStopping. Bad messages
+// may have reached that before a deploy, so further returns do too. They leave time to pass a probation, or frequent
+// bad messages would keep their own last attempts from every stream.
 func (d *sharedDelivery) suspectStreams(now model.Mono) {
-	if stopping, _ := d.countStopping(now); stopping != minStopping {
+	stopping, _ := d.countStopping(now)
+	isTooSoon := stopping > minStopping && isWithin(d.suspectedAt, now, 2*nackTime)
+	if stopping < minStopping || isTooSoon {
 		return
 	}
+	d.suspectedAt = now
 	for _, c := range d.workers { // order: it only sets a field of each
 		if c.client != nil {
 			c.outcomes.probationFrom = model.Never

@@ -368,3 +368,24 @@ func TestANewLeaderKeepsALastAttemptFromABusyStream(t *testing.T) {
 	busy.ackNamed(running, 0)
 	busy.wantGave(busy.take(2), got{1, 2})
 }
+
+func TestEarlierBadMessagesDoNotHideADeploy(t *testing.T) {
+	b := newStream(t, model.SubscriptionSettings{MaxAttempts: minStopping + 2}).bench
+	var busy []*testStream
+	for _, name := range []model.MemberID{"a", "b", "c", "d", "e"} {
+		s := &testStream{bench: b, member: name}
+		busy = append(busy, s)
+		s.take(model.Offset(len(busy)))
+	}
+	const retry = minStopping + 2
+	for _, s := range busy[:minStopping] {
+		b.giveBack("anyone", s.take(retry+1), 0, retry)
+	}
+	stopping, remaining := busy[minStopping], busy[minStopping+1]
+	delivered := stopping.take(retry + 1)
+	b.wantGave(remaining.take(retry+2), got{retry + 1, 1})
+	b.keepAlive(3 * nackTime) // it has passed its probation
+	b.giveBack("anyone", delivered, 0, retry)
+	b.keepAlive(2 * nackTime)
+	b.wantGave(remaining.take(retry + 2))
+}

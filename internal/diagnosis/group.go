@@ -17,6 +17,9 @@ import (
 // minutes apart, and Kafka's clients allow that long between two polls by default.
 const GroupStuckAfter = model.DefaultStuckAfter
 
+// groupChronicAfter is the age from which any deficit is an alarm. Unlike a subscription, a group has no trend.
+const groupChronicAfter = 2 * AlarmAfter
+
 // OfGroup diagnoses a consumer group whose partitions have their bounds and backlogs.
 func OfGroup(d *call.GroupDescription) Diagnosis {
 	if d.Type == call.GroupShare {
@@ -411,7 +414,7 @@ func (g group) behind() *Diagnosis {
 
 func (g group) fallingBehind() *Diagnosis {
 	t := g.trend()
-	if !t.isBad(GroupStuckAfter) {
+	if !t.isBad(groupChronicAfter) {
 		return nil
 	}
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates()}
@@ -433,6 +436,11 @@ func (g group) fallingBehind() *Diagnosis {
 
 // unmeasured finds a partition that may have a problem which its commits do not show.
 func (g group) unmeasured() *Diagnosis {
+	// A new coordinator does not know which topics such a group has read.
+	if len(g.Members) == 0 && len(g.Partitions)+len(g.Unassigned) == 0 {
+		return &Diagnosis{Cause: Unknown, Summary: "The group has no members and no offsets, so its progress is unknown.",
+			Advice: "If it should be consuming, read the consumer's log."}
+	}
 	for p := range GroupPartitions(g.GroupDescription) {
 		// Deleted messages count too, because their loss is not recorded without an offset.
 		mayHaveHadMessages := p.Located == nil || p.HighWatermark > 0

@@ -91,6 +91,12 @@ func TestOfGroup(t *testing.T) {
 		}, Lost, true, "(at most 98 messages in the partitions that had a committed offset)"},
 		{"an offset beyond the end", func(_ *description, p *partition) { p.Offset = 1000 }, Unknown, false,
 			"The committed offset 1000 of partition 3 of orders is beyond its end, 100"},
+		{"no members and no offsets", func(d *description, _ *partition) { d.Members, d.Partitions = nil, nil }, Unknown,
+			false, "no members and no offsets"},
+		{"a small deficit that lasts", func(_ *description, p *partition) {
+			flows(p, 2, 4)
+			p.Backlog.OldestTime = now - model.Wall(3*time.Minute)
+		}, TooSlow, true, "so it does not catch up"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
 			"could not be read"},
 		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,

@@ -70,8 +70,8 @@ type backlogTrend struct {
 	queue                 standingQueue
 }
 
-// isBad reports whether the backlog grows.
-func (t backlogTrend) isBad(stuckAfter time.Duration) bool {
+// isBad reports whether the backlog grows. Without a trend, any deficit counts from the age chronicAfter on.
+func (t backlogTrend) isBad(chronicAfter time.Duration) bool {
 	if t.steady.IsGrowing() {
 		return true
 	}
@@ -79,7 +79,7 @@ func (t backlogTrend) isBad(stuckAfter time.Duration) bool {
 	if t.queue.flow.Window > 0 {
 		return t.queue.isGrowing()
 	}
-	return t.age >= 2*max(stuckAfter, AlarmAfter) && t.undelivered >= minMessages && t.all.Published > t.all.Acked
+	return t.age >= chronicAfter && t.undelivered >= minMessages && t.all.Published > t.all.Acked
 }
 
 func (t backlogTrend) describe(backlog string) string {
@@ -142,7 +142,7 @@ func (s *subject) fallingBehind() *Diagnosis {
 		return s.overdue()
 	}
 	t := s.trend()
-	if !t.isBad(s.stuckAfter) {
+	if !t.isBad(2 * max(s.stuckAfter, AlarmAfter)) {
 		return nil
 	}
 	d := cmp.Or(s.limited(), s.tooSlow(t))

@@ -263,7 +263,7 @@ groups:
             or (
               tapedeck_subscription_diagnosis{cause="running", subscription!~".*/(_snapshot[.].*|redrive)"}
               and on (job, subscription) max_over_time(tapedeck_subscription_alarm{cause="hung"}[10m]) == 1
-              unless on (job, subscription, instance) max_over_time(tapedeck_subscription_alarm{cause="hung"}[10m]) == 1
+              and on (job) increase(tapedeck_elections_total{kind="coordinator"}[10m]) > 0
             )
           )
         for: 1m

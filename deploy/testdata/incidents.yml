@@ -9,7 +9,14 @@ a hung handler counts as running after a failover:
     'alarm{cause="hung",instance="a"}': 1x2 stale
     'diagnosis{cause="running",instance="b"}': _x4 1x4 stale
     'alarm{cause="hung",instance="b"}': _x9 1x1 stale
+    'tapedeck_elections_total{kind="coordinator",instance="b"}': 0x3 1x11
   firing: {2m: [SubscriptionStuck], 7m: [SubscriptionStuck], 9m: [SubscriptionStuck], 14m: []}
+a hung handler counts as running after a rolling restart:
+  series:
+    'alarm{cause="hung",instance="a"}': 1x2 stale
+    'diagnosis{cause="running",instance="a"}': _x4 1x4 stale
+    'tapedeck_elections_total{kind="coordinator",instance="b"}': 0x3 1x11
+  firing: {2m: [SubscriptionStuck], 8m: [SubscriptionStuck], 14m: []}
 a long job that follows a hung one is no alarm:
   series:
     'alarm{cause="hung",instance="a"}': 1x2 stale

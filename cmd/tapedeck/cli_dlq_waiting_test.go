@@ -26,6 +26,8 @@ func TestNoCommandSilentlyEndsTheCountOfWaitingLetters(t *testing.T) {
 	s.ok("", "topic create other --replicas 1")
 	s.ok("", "subscription update orders/mail --dead-letter-topic other", warning)
 	s.ok("", "dlq list dead", warning)
+	s.ok("", "subscription update orders/mail --dead-letter-topic dead")
+	s.ok("", "subscription update orders/mail --max-attempts 0", warning)
 	for _, deletion := range []string{"subscription delete orders/second", "topic delete orders --force"} {
 		s.ok("", "subscription create orders/second --max-attempts 1 --dead-letter-topic dead")
 		s.ok("", deletion, warning)

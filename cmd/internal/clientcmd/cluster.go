@@ -33,6 +33,11 @@ func (c *clusterStatusCmd) run(ctx context.Context, cl *client.Client, p *printe
 	if err != nil {
 		return err
 	}
+	if other := viewWithQuorum(ctx, cl, directView, s); other != nil {
+		warn(p.std, []string{fmt.Sprintf("%s is cut off from a quorum, so this is the view of %s", s.GetSelf(),
+			other.GetSelf())})
+		s = other
+	}
 	warnOfSilentNodes(p, addNodeReports(ctx, cl, relayedView(min(c.Timeout, viewTimeout)), s))
 	return p.proto(s, func() error { return c.show(p, s) })
 }

@@ -1,11 +1,13 @@
 package clientcmd
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/client"
 )
 
 // lostQuorums describes the groups that have no majority of their replicas, as one node sees them.
@@ -60,6 +62,26 @@ func findLostQuorums(s *tapedeckv1.GetClusterResponse) lostQuorums {
 	}
 	q.groups = slices.Compact(q.groups) // the coordinators share a name
 	return q
+}
+
+// viewWithQuorum returns the view of a node that s counts among a lost quorum, if that node misses no quorum itself.
+// It returns nil if there is none.
+func viewWithQuorum(ctx context.Context, cl *client.Client, viewOf viewFunc, s *tapedeckv1.GetClusterResponse,
+) *tapedeckv1.GetClusterResponse {
+	unreachable := findLostQuorums(s).unreachable
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout) // for all of them, which are probably down
+	defer cancel()
+	for _, n := range s.GetNodes() {
+		if !slices.Contains(unreachable, n.GetId()) {
+			continue
+		}
+		view, err := viewOf(ctx, cl, n)
+		isOfCluster := err == nil && view.GetClusterId() == s.GetClusterId() && len(view.GetGroups()) > 0
+		if isOfCluster && len(findLostQuorums(view).groups) == 0 {
+			return view
+		}
+	}
+	return nil
 }
 
 // explain returns the groups, the cause and the action on a line each, or "" if all groups have a quorum.

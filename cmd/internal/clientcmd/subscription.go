@@ -333,7 +333,7 @@ func (c *subscriptionUpdateCmd) run(ctx context.Context, cl *client.Client, p *p
 	return c.apply(p.std, p, "subscription "+c.Ref,
 		func() ([]setting, error) { return subscriptionSettings(ctx, cl, c.Ref) },
 		func() (proto.Message, error) {
-			if req.DeadLetterTopic != nil {
+			if req.DeadLetterTopic != nil || req.MaxDeliveryAttempts != nil { // a limit of 0 removes the topic too
 				defer watchLetters(ctx, cl, p.std, c.Ref)()
 			}
 			resp, err := cl.UpdateSubscription(ctx, req)

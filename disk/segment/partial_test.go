@@ -105,6 +105,18 @@ func TestASearchByTimeDoesNotSkipAGap(t *testing.T) {
 	}
 }
 
+func TestDamageBehindAGapDoesNotHideItFromASearchByTime(t *testing.T) {
+	d, _ := filled(t)
+	must(t, d.Delete(dir+"/00000000000000000010.segment"))
+	s, err := Recover(d.FS(), dir, 0, 35, nil, filledTimes())
+	must(t, err)
+	must(t, d.Replace(dir+"/00000000000000000020.segment", nil))
+	_, err = s.ReadAt(at(15))
+	if gap, ok := errors.AsType[*Damaged](err); !ok || gap.Offset != 10 {
+		t.Errorf("got %+v, want the gap at offset 10", err)
+	}
+}
+
 // deniedFS refuses to open one file until it is removed, as if another user owned it.
 type deniedFS struct {
 	disk.FS

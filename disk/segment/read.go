@@ -83,7 +83,24 @@ func (s *Store) runFrom(v *view, offset model.Offset, maxBytes int) ([]byte, err
 
 // ReadAt returns the first batch whose append time is at least t, checked, or
 // nothing if there is none.
-func (s *Store) ReadAt(t model.Wall) (run []byte, err error) {
+func (s *Store) ReadAt(t model.Wall) ([]byte, error) {
+	run, err := s.readStoredAt(t)
+	found := s.End()
+	if damage, ok := errors.AsType[*Damaged](err); ok {
+		found = damage.Offset // the caller searches from there, so an earlier gap must come first
+	} else if err != nil {
+		return nil, err
+	} else if len(run) > 0 {
+		found = batch.View(run).Base()
+	}
+	if gap := s.gapBefore(found); gap != nil {
+		return nil, gap
+	}
+	return run, err
+}
+
+// readStoredAt is ReadAt among the batches that the files have.
+func (s *Store) readStoredAt(t model.Wall) ([]byte, error) {
 	v, err := s.take(func(parts []*part) *part {
 		for _, p := range parts {
 			if p.bytes > 0 && p.maxTime >= t {
@@ -92,22 +109,11 @@ func (s *Store) ReadAt(t model.Wall) (run []byte, err error) {
 		}
 		return nil
 	})
-	if err != nil {
+	if v == nil {
 		return nil, err
 	}
-	found := s.End()
-	if v != nil {
-		defer s.give(v)
-		run, err = s.run(v, v.index.byTime(t), v.end, 1, func(b batch.View) bool { return b.AppendTime() >= t })
-		if err != nil {
-			return nil, err
-		}
-		found = batch.View(run).Base()
-	}
-	if gap := s.gapBefore(found); gap != nil {
-		return nil, gap
-	}
-	return run, nil
+	defer s.give(v)
+	return s.run(v, v.index.byTime(t), v.end, 1, func(b batch.View) bool { return b.AppendTime() >= t })
 }
 
 // run walks from an index entry to the first batch that matches, and returns it

@@ -122,14 +122,14 @@ func (t *Tracker) startPass(catalog model.Catalog) {
 		isRebuilding := isHere(g.Change.Add) || slices.ContainsFunc(g.Replicas, isWiped)
 		switch state := t.replicas[g.ID]; {
 		case isRebuilding:
-			awaitsData = awaitsData || !g.Lost(catalog.Nodes())
+			awaitsData = awaitsData || !g.Stranded(catalog.Nodes())
 		case state == inSync:
 		case t.host.Leads(g.ID):
 			t.replicas[g.ID] = inSync
 		case g.GoesOnWithout(0, t.host.IsUp):
 			t.unasked = append(t.unasked, g.ID)
 		case state == behind:
-			awaitsData = awaitsData || !g.Lost(catalog.Nodes())
+			awaitsData = awaitsData || !g.Stranded(catalog.Nodes())
 		default:
 			lacksQuorum = true
 		}

@@ -162,6 +162,8 @@ func TestCauses(t *testing.T) {
 		}, Hung, true, "Restart that consumer"},
 		"limit": {func(s *sample) { s.flows(30, 90); s.p.Leased, s.Subscription.Settings.MaxInFlight = 1, 1 }, Limit, true,
 			"max_in_flight allows only 1 message in flight"},
+		"limit, right after an ack": {func(s *sample) { s.flows(30, 90); s.Subscription.Settings.MaxInFlight = 1 }, Limit,
+			true, "max_in_flight allows only 1 message in flight"},
 		"paused": {func(s *sample) {
 			s.fails(13, time.Hour, "")
 			s.Description.Health.Pause = call.Pause{Paused: true, For: time.Hour, By: "ops"}

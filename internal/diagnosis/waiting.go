@@ -205,18 +205,21 @@ func (s *subject) slowedByLimit() *Diagnosis {
 	members := s.Description.Members
 	hasRoom := func(m call.MemberState) bool { return m.Leased < uint64(s.settings.MaxInFlightMember) }
 	var name string
+	allowed := s.leased
 	switch {
 	case s.backlog <= s.leased:
 		return nil
-	case s.settings.MaxInFlight > 0 && s.leased >= uint64(s.settings.MaxInFlight):
+	// The description can fall between an ack and the delivery that follows it.
+	case s.settings.MaxInFlight > 0 && len(members) > 0 && s.leased+1 >= uint64(s.settings.MaxInFlight):
 		name = "max_in_flight"
+		allowed = uint64(s.settings.MaxInFlight)
 	case s.settings.MaxInFlightMember > 0 && len(members) > 0 && !slices.ContainsFunc(members, hasRoom):
 		name = "max_in_flight_per_member"
 	default:
 		return nil
 	}
 	return &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(name),
-		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(s.leased))}
+		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(allowed))}
 }
 
 func (s *subject) adviseOnLimit(name string) string {

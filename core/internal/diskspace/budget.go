@@ -72,8 +72,9 @@ func (b *Budget) Free() uint64 { return b.free }
 func (b *Budget) Low() bool { return b.belowLow || b.refused > 0 }
 
 // Exhausted reports whether fetching more batches from other replicas is pointless for now.
+// That ends even if no space is freed: a copy takes single batches, and needs less than a refused append.
 func (b *Budget) Exhausted(now model.Mono) bool {
-	return b.refused > 0 && (b.belowLow || now.Sub(b.refusedAt) < retryAfter)
+	return b.refused > 0 && now.Sub(b.refusedAt) < retryAfter
 }
 
 func (b *Budget) usable() uint64 { return b.free - min(b.free, b.low/2+b.checkpoint+b.carried) }

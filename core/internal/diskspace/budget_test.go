@@ -87,3 +87,20 @@ func TestAPeerWithRoomAcceptsTheBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestALowDiskTriesAgainAfterARefusal(t *testing.T) {
+	b := New(100, 150)
+	b.Measure(0, 90, 0)
+	const sixBatches, oneBatch = 60, 10
+	if b.ReserveReplicated(0, sixBatches) || !b.Exhausted(0) {
+		t.Fatal("an append that does not fit must pause fetching")
+	}
+	later := model.Mono(retryAfter)
+	b.Measure(later, 90, 0)
+	if b.Exhausted(later) || !b.ReserveReplicated(later, oneBatch) {
+		t.Fatal("a copy never fetches the batch that fits")
+	}
+	if !b.Low() {
+		t.Fatal("the disk is still low")
+	}
+}

@@ -310,6 +310,12 @@ func (c *cluster) settled() bool {
 	})
 }
 
+// awaitLeader returns a group's leader. Even a healthy group has none during a leadership transfer.
+func (c *cluster) awaitLeader(g model.GroupID) *world.Node {
+	c.eventually("a group has a leader", func() bool { return c.LeaderOf(g) != nil })
+	return c.LeaderOf(g)
+}
+
 func (c *cluster) startNodes() {
 	for _, n := range c.Nodes {
 		if !n.Up {

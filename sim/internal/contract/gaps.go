@@ -27,7 +27,7 @@ func (c *cluster) checkGapsHidden() {
 
 		group := topic.Topic.Partitions[i]
 		c.eventually("the partition has a leader", func() bool { return c.LeaderOf(group) != nil })
-		next := c.LeaderOf(group).Host.Shard().Replica(group).Machine().(*partition.Machine).Next()
+		next := c.awaitLeader(group).Host.Shard().Replica(group).Machine().(*partition.Machine).Next()
 		for _, offset := range []model.Offset{end, min(end+1, next), end + (next-end)/2, next} {
 			c.checkAtEnd(status.Partition, offset)
 		}

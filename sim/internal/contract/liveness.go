@@ -51,7 +51,7 @@ func nodeLiveness(c *cluster) {
 		r.loseStepDown, r.restartAtOnce, r.hearNothing, r.reachNobody, r.blockLoop, r.stallDisk,
 	}
 	for _, i := range c.rand.Perm(len(failures)) {
-		failures[i](c.LeaderOf(r.anyPartition()))
+		failures[i](c.awaitLeader(r.anyPartition()))
 		r.within(electionTime, "all replicas know their leaders again", c.settled)
 		c.wait(2 * livenessTimeout)
 	}
@@ -171,7 +171,7 @@ func (r livenessRun) loseCommitNotice() {
 
 // loseWakeUp lets one node miss another for just long enough, and keeps its vote requests from the leaders.
 func (r livenessRun) loseWakeUp() {
-	leader := r.LeaderOf(r.anyPartition())
+	leader := r.awaitLeader(r.anyPartition())
 	follower := r.Nodes[(leader.Index+1)%len(r.Nodes)]
 	stop := r.drop("MsgPreVote")
 	r.Net.Hold(leader.ID, follower.ID)

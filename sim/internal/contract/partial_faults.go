@@ -45,7 +45,7 @@ func partialFaults(c *cluster) {
 	c.options.Harm.MixedSettings = 0
 	c.start(partialPartitions)
 	r := &partialRun{cluster: c}
-	r.fault = faults.DrawPartial(c.World, c.rand, c.LeaderOf(livenessRun{c}.anyPartition()), true)
+	r.fault = faults.DrawPartial(c.World, c.rand, c.awaitLeader(livenessRun{c}.anyPartition()), true)
 	for _, n := range c.Nodes {
 		if n != r.fault.Node || !r.fault.Isolates() {
 			c.subscribe(string(n.ID), settings{Mode: c.anyMode(), AckDeadline: 2 * time.Second})

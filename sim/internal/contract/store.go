@@ -61,7 +61,7 @@ func (c *cluster) lostObject() {
 	c.failed("restore without a backup", c.restore(0), model.NotFound)
 	store, source, group := c.Objects.Store, c.Objects.ClusterID, c.topic("t").Topic.Partitions[0]
 	backup := store.Clone()
-	key := c.LeaderOf(group).Host.Shard().Replica(group).Machine().(*partition.Machine).ObjectKeys()[0]
+	key := c.awaitLeader(group).Host.Shard().Replica(group).Machine().(*partition.Machine).ObjectKeys()[0]
 	c.Objects.Damaged = true
 	store.Lose(key)
 	c.restart(c.Nodes...) // empties the caches

@@ -30,7 +30,7 @@ func traffic(c *cluster) {
 	c.subscribe("shared", settings{Mode: model.ModeShared, MaxInFlight: 1})
 	c.wait(20 * time.Second) // leaders return to their preferred nodes
 	c.costsAtMost("an idle cluster", 110, func() { c.wait(wait) })
-	coordinator := c.LeaderOf(c.subscription().Subscription.Coordinator)
+	coordinator := c.awaitLeader(c.subscription().Subscription.Coordinator)
 	remote := c.Nodes[(coordinator.Index+1)%3]
 	refs := []string{sub, "t/shared"}
 	pulls := func(sequence uint64) {

@@ -179,7 +179,7 @@ func (r *progressRun) skipOldest() {
 }
 
 func (r *progressRun) failOver() {
-	leader := r.LeaderOf(r.subscription().Subscription.Coordinator)
+	leader := r.awaitLeader(r.subscription().Subscription.Coordinator)
 	r.monitor.UnhealthyUntil(r.Loop.Now + failoverTime)
 	if r.failovers.IntN(2) == 0 {
 		r.stopCluster(r.failovers.Between(tick, maxDowntime))

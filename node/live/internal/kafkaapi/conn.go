@@ -52,7 +52,10 @@ type conn struct {
 	wasRefused    atomic.Bool
 	resetsOnClose atomic.Bool
 
-	hasShareSessions atomic.Bool // it has opened one
+	// From its first share session on, the connection counts as a request in progress, so that a node that stops
+	// waits until the sessions' records are released.
+	firstShareSession sync.Once
+	leaveControl      func() // nil: it has opened no share session
 }
 
 func newConn(s *Server, socket net.Conn) *conn {

@@ -135,6 +135,18 @@ func TestAThrottledCoordinatorLosesNoAcknowledgement(t *testing.T) {
 	equal(t, "the record of the closed consumer", c.shareMember("second", 0).acquire(longWait), "b#2")
 }
 
+func TestAStoppingNodeGivesBackTheRecordsOfAnIdleConnection(t *testing.T) {
+	c := start(t, 3)
+	equal(t, "the configuration", c.configureGroup("share.auto.offset.reset", "earliest",
+		"share.record.lock.duration.ms", "600000"), 0)
+	c.produce(kafkatest.Produce("t", 0, kafkatest.Plain("a")), 0, 0)
+	first, second := c.shareMember("first", 0), c.shareMember("second", 0)
+	second.conn = c.dial("n2")
+	equal(t, "the record", first.acquire(longWait), "a#1")
+	equal(t, "the stop", c.Stop("n1"), nil)
+	equal(t, "the released record", second.acquire(longWait), "a#1")
+}
+
 func TestAStoppingNodeGivesBackTheRecordsOfAPullInProgress(t *testing.T) {
 	leased, draining := make(chan struct{}), make(chan struct{})
 	c := start(t, 3, func(cfg *live.Config) {

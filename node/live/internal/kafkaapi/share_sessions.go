@@ -45,7 +45,7 @@ func (r *request) shareSession(group, member *string, epoch int32) (*sharesessio
 	if epoch != sharesession.OpeningEpoch || r.header.key != kmsg.ShareFetch {
 		return r.server.shareSessions.Continue(key, epoch)
 	}
-	r.conn.hasShareSessions.Store(true)
+	r.conn.firstShareSession.Do(func() { r.conn.leaveControl = r.server.node.Control.Enter() })
 	return r.server.shareSessions.Open(key, r.conn, r.server.node.Control.Streams.Hold(engine.ClientOf(r.ctx)))
 }
 
@@ -67,10 +67,10 @@ func (r *request) cleanUp(c call.Client) {
 
 // endShareSessions follows the last request of a connection.
 func (c *conn) endShareSessions() {
-	if !c.hasShareSessions.Load() {
+	if c.leaveControl == nil {
 		return
 	}
-	defer c.server.node.Control.Enter()() // a node that stops waits for the releases
+	defer c.leaveControl()
 	r := &request{server: c.server, conn: c, ctx: access.WithKafkaNeeds(c.session, aclNeeds[kmsg.ShareAcknowledge])}
 	end := sharegroup.ClientLeft
 	switch {

@@ -10,6 +10,7 @@
 //
 // A burst of bad messages looks like an outage, so the breaker must find the good messages behind it. Probes therefore
 // prefer untried messages (probes.go). Once one succeeds, a search delivers the other untried ones first.
+// Once every message has failed, each is probed again every ten seconds, as far as the rate of probes allows.
 //
 // State is replicated: a coordinator's Apply changes it, so its rules and constants are part of cluster version 6.
 // Gate is the leader's memory, and decides when messages may be delivered. A recovering or searching breaker is a

@@ -2,6 +2,15 @@
 //
 // It stores W3C trace context in the message attributes traceparent and tracestate, so clients in
 // other languages can take part. Programs that import only package client do not link OpenTelemetry.
+//
+//	tracer := oteltapedeck.New(oteltapedeck.Config{}) // uses the global TracerProvider
+//
+//	producer, err := tracer.NewProducer(ctx, c, "orders")
+//	result, err := producer.Publish(ctx, message) // span "send orders"
+//
+//	err = subscriber.Run(ctx, tracer.Handler("orders/mail", handle)) // child span "process orders"
+//
+// If you read with Messages or Fetch instead of a handler, call Start for each message.
 package oteltapedeck
 
 import (

@@ -15,7 +15,9 @@
 // Balancing also waits for up to 15 seconds after a node starts.
 //
 // From cluster version 5 on, balancing also evens out the used shares of the disks, and the counts are
-// proportional to the disks' sizes. Where the two conflict, the shares win; see disks.go.
+// proportional to the disks' sizes. Where the two conflict, the shares win; see disks.go. If another
+// program takes disk space, replicas can move away within three minutes. New partitions avoid unreachable
+// nodes and those that are much fuller than the rest, unless too few others exist.
 //
 // The caller's duties:
 //  1. Call Observe on every node, so that a new leader knows how long a node has been down.

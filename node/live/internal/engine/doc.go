@@ -35,6 +35,17 @@
 // early writeback, syncfs and gradual deletion in disk/osdisk, batching under load in core/session,
 // TLS records in net/tlsnet, and timer slack in node/live/timers (TAPEDECK_TIMERS=exact disables it).
 //
+// # Where the CPU time goes
+//
+// The manual's performance page names the main limit of each workload. The profiles also show:
+//
+//   - At low rates, each message costs the packets of one commit. With the Go client, each delivery takes a quorum
+//     round that confirms the member, and acks are replicated every 100 ms.
+//   - Idle clients cost wake-ups for empty fetches and for the heartbeats between nodes. Idle partitions cost a visit
+//     every second, for placement, disk space and metrics.
+//   - In compressed publishing, validating the records takes about a fifth of the nodes' CPU time.
+//   - In reads from segments, the kernel's two copies take over half of the nodes' CPU time.
+//
 // # Possible speedups
 //
 //   - Bulk publishing: a format that keeps raft metadata in the segments, so that the journal needs no fsync of its

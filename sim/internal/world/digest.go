@@ -13,6 +13,10 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
+// The trace hash covers the time and order of events, the bytes of every packet, every field of every response or
+// error, and every write, sync, rename and deletion on a disk or in the object store. It does not cover log lines or
+// coverage probes.
+
 // digestResult hashes every field of a response, for the trace.
 func digestResult(result call.ClientResult, err *model.Error) uint64 {
 	var d digest

@@ -218,7 +218,7 @@ func placeholder(f *kong.Flag) string {
 
 func row(name string, v *kong.Value, note string) string {
 	text := escape(v.Help)
-	if v.Default != "" && !strings.Contains(text, "(default: "+v.Default+")") {
+	if v.Default != "" && !strings.Contains(text, "(default: "+v.Default) {
 		text += " Default: `" + v.Default + "`."
 	}
 	return fmt.Sprintf("| `%s` | %s |\n", name, text+note)

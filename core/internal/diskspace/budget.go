@@ -42,7 +42,7 @@ type Budget struct {
 	refused   uint64 // the room that a batch last lacked here, although a quorum had it; 0: none is waiting
 	refusedAt model.Mono
 
-	// Publishes have been throttled since throttledSince. That ends at throttledUntil, unless another one is.
+	// Writes have been throttled since throttledSince. That ends at throttledUntil, unless another one is.
 	throttledSince, throttledUntil model.Mono
 }
 
@@ -99,8 +99,15 @@ func (b *Budget) Reserve(bytes uint64) Verdict {
 // without them, so the disk counts as low while they do not fit.
 func (b *Budget) ReserveReplicated(now model.Mono, bytes uint64) bool {
 	verdict := b.Reserve(bytes)
-	if verdict == Full {
+	switch verdict {
+	case Full:
 		b.refused, b.refusedAt = bytes, now
+	case Later:
+		// The room may never come: unapplied entries hold some of it, and the refused append would commit them.
+		isLasting := b.throttle(now, forgetAfter)
+		if isLasting {
+			b.refused, b.refusedAt = bytes+b.transient(), now
+		}
 	}
 	return verdict == Reserved
 }
@@ -108,15 +115,20 @@ func (b *Budget) ReserveReplicated(now model.Mono, bytes uint64) bool {
 // RefusedAlone records that Reserve refused a publish for which a quorum of other nodes has room. The disk then
 // counts as low, so that one of them takes over: at once if the batch cannot fit, and otherwise if the refusals last.
 func (b *Budget) RefusedAlone(now model.Mono, bytes uint64) {
+	isLasting := b.throttle(now, retryAfter)
+	if bytes > b.usable() || isLasting {
+		b.refused, b.refusedAt = bytes+b.transient(), now
+	}
+}
+
+// throttle records a refusal whose write is tried again within retryWithin.
+// It reports whether such refusals have lasted for retryAfter.
+func (b *Budget) throttle(now model.Mono, retryWithin time.Duration) bool {
 	if now >= b.throttledUntil {
 		b.throttledSince = now
 	}
-	b.throttledUntil = now.Add(retryAfter)
-	isLasting := now.Sub(b.throttledSince) >= retryAfter
-	if bytes > b.usable() || isLasting {
-		b.refused = bytes + b.transient()
-		b.refusedAt = now
-	}
+	b.throttledUntil = now.Add(retryWithin)
+	return now.Sub(b.throttledSince) >= retryAfter
 }
 
 // Journaled records bytes that were added to the journal.

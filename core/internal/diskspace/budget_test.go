@@ -104,3 +104,28 @@ func TestALowDiskTriesAgainAfterARefusal(t *testing.T) {
 		t.Fatal("the disk is still low")
 	}
 }
+
+// A new leader's first append also commits the follower's last entries, whose room is not released before that.
+func TestAFollowerThatWaitsForRoomInVainIsLow(t *testing.T) {
+	const free, unapplied, appendBytes = 200, 30, 140
+	const resendEvery = retryAfter + time.Second // raft's resends are slower than a publisher's
+	b := New(100, 150)
+	b.Measure(0, free, unapplied)
+	if b.ReserveReplicated(0, appendBytes) || b.Low() {
+		t.Fatal("the first refusal must only delay the append")
+	}
+	now := model.Mono(0)
+	for range 3 {
+		now = now.Add(resendEvery)
+		b.Measure(now, free, unapplied)
+		reserved := b.ReserveReplicated(now, appendBytes)
+		b.Measure(now, free, unapplied)
+		if reserved || !b.Low() {
+			t.Fatalf("after %v, reserved is %v and Low is %v", now.Sub(0), reserved, b.Low())
+		}
+	}
+	b.Measure(now, 2*free, unapplied)
+	if b.Low() || !b.ReserveReplicated(now, appendBytes) {
+		t.Fatal("the disk stays low although it has room")
+	}
+}

@@ -359,7 +359,12 @@ func (g group) stuck(p *call.GroupPartition, count int) *Diagnosis {
 }
 
 func (g group) lateCommit() *Diagnosis {
-	p, count := g.worst(AlarmAfter, g.uncommittedFor)
+	p, count := g.worst(AlarmAfter, func(p *call.GroupPartition) time.Duration {
+		if g.unreadFor(p) > 0 { // the wait began before the session of a dead consumer ended
+			return 0
+		}
+		return g.uncommittedFor(p)
+	})
 	if count == 0 {
 		return nil
 	}

@@ -63,6 +63,10 @@ func TestOfGroup(t *testing.T) {
 		{"a topic that no member reads", func(_ *description, p *partition) {
 			p.Member, p.Progress.UnattendedFor = "", time.Hour
 		}, NoConsumer, true, "No member reads partition 3 of orders, with 98 messages"},
+		{"a killed consumer whose session has just ended", func(d *description, p *partition) {
+			d.State, d.Members = call.GroupEmpty, nil
+			p.Member, p.Progress.UnchangedFor, p.Progress.UnattendedFor = "", 70*time.Second, 25*time.Second
+		}, NoConsumer, false, "No consumer is a member or commits"},
 		{"catching up", func(_ *description, p *partition) { flows(p, 60, 30) }, Behind, false,
 			"2 messages/s are committed and 1 published, so it catches up in 40s."},
 		{"a commit across a recovery's gap", func(_ *description, p *partition) {

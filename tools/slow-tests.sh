@@ -20,7 +20,7 @@ slow_processes=$(alternatives \
 	TestCommandsAboutMembers TestCommandsAnswerAnOperator TestCommandsExplainTheTimesThatTheyRead \
 	TestCommandsOfAPersonsFirstHour TestGoClientExample TestManualExamples TestReadingACompactedTopic \
 	TestDevServesKafka TestRebalanceCommands TestThrottledProducersLeaveMemoryForOtherPrincipals \
-	TestPubSubAndTailFollowTheRetryPolicy)
+	TestPubSubAndTailFollowTheRetryPolicy TestAShareGroupThatStartsDuringAnOutageSkipsNothing)
 
 slow_tests="$slow_computing|$slow_processes"
 

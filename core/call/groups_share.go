@@ -24,6 +24,8 @@ type BindShareGroup struct {
 	// Create first creates the subscription, or records that the group uses an existing one.
 	Create bool
 	Now    model.Wall // for a start that is relative to it
+	// WaitsSince is when the consumer first found the topic unavailable, or 0. A new subscription starts as of then.
+	WaitsSince model.Wall
 }
 
 // Subscription returns the reference of the group's subscription, unless another one is declared as the group's.

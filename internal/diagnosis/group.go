@@ -46,6 +46,9 @@ func OfShareGroup(d *call.GroupDescription, subscriptions []*call.GetSubscriptio
 		return 0
 	}
 	worst, highest := ofShareGroup(d), -1
+	if worst.Alarm {
+		return worst
+	}
 	for i, r := range subscriptions {
 		found := Diagnosis{Summary: "It could not be read."}
 		if r != nil {
@@ -60,8 +63,14 @@ func OfShareGroup(d *call.GroupDescription, subscriptions []*call.GetSubscriptio
 	return worst
 }
 
-// ofShareGroup is no alarm, because the group's subscriptions have alerts of their own. See OfShareGroup.
+// ofShareGroup is an alarm only for a topic without a subscription, because subscriptions have alerts of their own.
+// See OfShareGroup.
 func ofShareGroup(d *call.GroupDescription) Diagnosis {
+	if blocked := (group{d}).unavailable(); blocked != nil {
+		blocked.Alarm = true
+		blocked.Summary += " The group cannot start to read that topic until all its partitions are available."
+		return *blocked
+	}
 	if len(d.Subscriptions) == 0 {
 		return Diagnosis{Summary: "This share group has no subscription yet."}
 	}

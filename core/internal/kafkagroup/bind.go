@@ -1,6 +1,8 @@
 package kafkagroup
 
 import (
+	"cmp"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -122,8 +124,18 @@ func createBinding(h Host, fresh model.Catalog, c *call.BindShareGroup) {
 		sendBinding(h, c, &call.UpdateSubscription{Subscription: s.Ref(), Settings: settings})
 		return
 	}
+	// A fetch waits for all its bindings, so waiting for a leader would hold up the member's other topics.
+	for _, partition := range t.Partitions {
+		if err := h.CheckReachable(partition); err != nil {
+			h.Reply(nil, err)
+			return
+		}
+	}
 	share := model.ShareCatalogOf(fresh).GroupConfig(c.Group).Share
-	start := share.Start(c.Now)
+	start := share.Start(cmp.Or(c.WaitsSince, c.Now))
+	if start.Kind == model.StartLatest && c.WaitsSince != 0 {
+		start = model.Start{Kind: model.StartTime, Time: c.WaitsSince}
+	}
 	h.ResolveStart(t, start, func(offsets []model.Offset) {
 		sendBinding(h, c, &call.CreateSubscription{Topic: t.Name, TopicID: t.ID,
 			Name: model.ShareSubscriptionName(c.Group), Start: start, StartsAt: offsets, Settings: share.Settings(c.Group)})

@@ -2,6 +2,7 @@ package kafkagroup
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -31,6 +32,7 @@ func describe(h Host, c *call.GetGroup, d *call.GroupDescription) {
 	d.Offsets = slices.DeleteFunc(d.Offsets, func(o call.GroupOffset) bool { return o.Topic == "" })
 	if c.Members && c.Offsets {
 		d.Partitions, d.Unassigned = groupPartitions(catalog, d)
+		d.Partitions = append(d.Partitions, blockingPartitions(h, d)...)
 		d.Progress = nil // it can name topics that the caller may not see
 	}
 	if !c.Lag {
@@ -88,6 +90,35 @@ func groupPartitions(catalog model.Catalog, d *call.GroupDescription) (out, unas
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out, unassigned
+}
+
+// blockingPartitions returns the unavailable partitions of the topics on which a share group has no subscription yet.
+func blockingPartitions(h Host, d *call.GroupDescription) (blocking []call.GroupPartition) {
+	if d.Type != call.GroupShare {
+		return nil
+	}
+	unbound := map[string]bool{}
+	for i := range d.Consumers {
+		for _, name := range d.Consumers[i].Topics {
+			unbound[name] = true
+		}
+	}
+	for _, s := range d.Subscriptions {
+		delete(unbound, s.Topic)
+	}
+	for _, name := range slices.Sorted(maps.Keys(unbound)) {
+		t, err := kafkaTopic(h.Catalog(), name, 0)
+		if err != nil {
+			continue
+		}
+		for p, id := range t.Partitions {
+			if h.CheckReachable(id) != nil {
+				blocking = append(blocking, call.GroupPartition{GroupOffset: call.GroupOffset{
+					Topic: name, TopicID: t.ID, Partition: model.Partition(p), Offset: call.NoOffset}})
+			}
+		}
+	}
+	return blocking
 }
 
 // withShareGroup returns a coordinator's description, which may be nil, with what the catalog knows of a share group.

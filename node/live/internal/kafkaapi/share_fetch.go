@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/sharegroup"
+	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
@@ -95,10 +96,8 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 		if f.topics.hasAcks() {
 			f.deadline = time.Now().Add(min(wait, maxWaitAfterAcks))
 		}
-		bound := f.bindAll(*req.GroupID, fetched)
-		isUsable := len(bound) > 0
-		sources := f.withoutMoved(bound)
-		if isUsable && len(sources) == 0 { // the client must not ask again at once
+		sources := f.withoutMoved(f.bindAll(*req.GroupID, fetched))
+		if len(fetched) > 0 && len(sources) == 0 { // the client must not ask again at once
 			sleep(f.ctx, min(sharePause, time.Until(f.deadline)))
 		}
 		f.collect(sources)
@@ -153,7 +152,7 @@ func (f *shareFetcher) bindAll(group string, topics []sharesession.Topic) (sourc
 	bindings, errs := make([]*call.ShareBinding, len(topics)), make([]*model.Error, len(topics))
 	parallel(len(topics), func(i int) {
 		if errs[i] = refs[i].err; errs[i] == nil {
-			bindings[i], errs[i] = f.bind(f.calls, group, refs[i])
+			bindings[i], errs[i] = f.bindInSession(group, topics[i].ID, refs[i])
 		}
 	})
 	for i, t := range topics {
@@ -176,6 +175,19 @@ func (f *shareFetcher) bindAll(group string, topics []sharesession.Topic) (sourc
 		}
 	}
 	return sources
+}
+
+// bindInSession remembers since when a topic is unavailable. A subscription needs the end of every partition, and one
+// that started at the ends after an outage would skip what the other partitions had received meanwhile.
+func (f *shareFetcher) bindInSession(group string, id uuid, topic topicRef) (*call.ShareBinding, *model.Error) {
+	var waitsSince model.Wall
+	f.session.Use(id, func(c *sharegroup.Consumer) { waitsSince = c.WaitsSince() })
+	began := access.WallNow()
+	binding, err := f.bind(f.calls, group, topic, waitsSince)
+	if err != nil && (err.Code == model.Unavailable || err.Code == model.DeadlineExceeded) {
+		f.session.Use(id, func(c *sharegroup.Consumer) { c.NoteUnavailable(began) })
+	}
+	return binding, err
 }
 
 // bindError does not reveal the name of a topic ID to a caller that may not use the topic.

@@ -87,7 +87,7 @@ func (r *request) visitTopics(c *call.ConsumerHeartbeat, assigned []kmsg.Consume
 			r.keepAlive(ctx, c, topics[i])
 			return
 		}
-		if _, err := r.bind(ctx, c.Group, topics[i]); err != nil && isUnusable(err) {
+		if _, err := r.bind(ctx, c.Group, topics[i], 0); err != nil && isUnusable(err) {
 			refusals[i] = &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 		}
 	})
@@ -107,8 +107,10 @@ func isUnusable(err *model.Error) bool {
 }
 
 // bind returns the group's subscription on a topic. Only its first use is a change for the audit log.
-func (r *request) bind(ctx context.Context, group string, topic topicRef) (*call.ShareBinding, *model.Error) {
-	c := call.BindShareGroup{GroupRef: call.GroupRef{Group: group}, Topic: topic.name, TopicID: topic.id}
+func (r *request) bind(ctx context.Context, group string, topic topicRef, waitsSince model.Wall,
+) (*call.ShareBinding, *model.Error) {
+	c := call.BindShareGroup{GroupRef: call.GroupRef{Group: group}, Topic: topic.name, TopicID: topic.id,
+		WaitsSince: waitsSince}
 	binding, err := submit[*call.ShareBinding](ctx, r, new(c), 0)
 	if err != nil && err.Reason == call.ReasonUnbound {
 		c.Create, c.Now = true, access.WallNow()

@@ -151,7 +151,7 @@ func (r *request) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest
 func (r *request) alterShareTopic(group string, t *kmsg.AlterShareGroupOffsetsRequestTopic,
 ) kmsg.AlterShareGroupOffsetsResponseTopic {
 	out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
-	binding, err := r.bind(r.ctx, group, topicRef{name: t.Topic})
+	binding, err := r.bind(r.ctx, group, topicRef{name: t.Topic}, 0)
 	exists := func(number int32) bool { return binding != nil && number >= 0 && uint32(number) < binding.Partitions }
 	seek := &call.Seek{To: model.Start{Kind: model.StartOffsets}}
 	for _, p := range t.Partitions {

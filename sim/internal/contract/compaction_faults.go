@@ -56,7 +56,8 @@ func (r *compactionRun) slowReader() {
 }
 
 // laggingReplica pulls at a node whose replica has missed deletions and the removal of their tombstones.
-// The node is cut off from the partition's leader only, so that it may still reach the coordinator.
+// By then the node is cut off from the partition's leader only, so that it may reach the coordinator. That cut alone
+// would not keep it behind, because the leadership moves away from a cut link.
 func (r *compactionRun) laggingReplica() {
 	r.settle()
 	leader, _ := r.leaderOf("t")
@@ -65,11 +66,16 @@ func (r *compactionRun) laggingReplica() {
 	r.must(&call.CreateSubscriptionCall{Topic: "t", Name: "s", Start: model.Start{Kind: model.StartLatest}})
 	r.write(2)
 	r.wait(100 * time.Millisecond)
-	r.CutBoth(n.ID, leader.ID)
+	r.eachLink(n, r.CutBoth)
 	r.avoid = n
 	r.wait(4 * time.Second)
 	r.replaceAll()
 	r.wait(tombstoneRetention + 12*time.Second)
+	r.eachLink(n, r.HealBoth)
+	if current, _ := r.leaderOf("t"); current != nil && current != n {
+		leader = current
+	}
+	r.CutBoth(n.ID, leader.ID)
 	v := r.newView()
 	if got := r.await(r.send(n, &call.Pull{Subscription: sub, Member: "m"})); got.err == nil {
 		for _, part := range got.result.(*call.PullResult).Ranges {

@@ -347,4 +347,13 @@ func (c *cluster) anyNode() *world.Node {
 	return random.Pick(c.rand, usable()...)
 }
 
+// eachLink calls do for a node and each of the others.
+func (c *cluster) eachLink(n *world.Node, do func(a, b model.NodeID)) {
+	for _, other := range c.Nodes {
+		if other != n {
+			do(n.ID, other.ID)
+		}
+	}
+}
+
 func (c *cluster) coin() bool { return c.rand.IntN(2) == 0 }

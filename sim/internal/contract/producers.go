@@ -82,6 +82,25 @@ func producerMemory(c *cluster) {
 	}
 	c.disrupt()
 	c.stored(numbered(busy, 67), 68, true)
+	stale := c.askDeposedLeader(numbered(busy, 69), func() { c.stored(numbered(busy, 68), 70, false) })
+	isRetriable := stale.err != nil && (stale.err.Code == model.Unavailable || stale.err.Code == model.DeadlineExceeded)
+	c.require(isRetriable, "a deposed leader responds to the next batch with %v", stale.err)
 	c.must(&call.OpenProducerCall{Name: "busy", Fence: true, Topic: "t"})
-	c.refused(model.ReasonFenced, numbered(busy, 68))
+	c.refused(model.ReasonFenced, numbered(busy, 70))
+}
+
+// askDeposedLeader sends a request to the leader of "t" after that has missed an election and a change.
+func (c *cluster) askDeposedLeader(q call.Client, change func()) *response {
+	c.settle()
+	n, _ := c.leaderOf("t")
+	c.eachLink(n, c.CutBoth)
+	n.Pause()
+	c.avoid = n
+	change()
+	n.Resume()
+	got := c.await(c.send(n, q))
+	c.eachLink(n, c.HealBoth)
+	c.avoid = nil
+	c.settle()
+	return got
 }

@@ -132,16 +132,9 @@ func (c *cluster) failLeader(topic string) {
 		c.startNodes()
 		return
 	}
-	each := func(do func(a, b model.NodeID)) {
-		for _, other := range c.Nodes {
-			if other != n {
-				do(n.ID, other.ID)
-			}
-		}
-	}
-	each(c.CutBoth)
+	c.eachLink(n, c.CutBoth)
 	c.wait(c.rand.Between(time.Second, 4*time.Second))
-	each(c.HealBoth)
+	c.eachLink(n, c.HealBoth)
 	c.settle()
 }
 

@@ -125,7 +125,9 @@ func (g *Generator) ack() call.Client {
 
 func (g *Generator) nack() call.Client {
 	d, ids := g.held()
-	g.nacks++
+	if g.nacks == 0 || !g.option("repeated nack sequence") {
+		g.nacks++
+	}
 	return g.as(d.caller, &call.Nack{Subscription: d.subscription, Member: d.member, Generation: d.generation,
 		Offsets: d.positions, Deliveries: ids, Delay: optional(g, "delay", call.AtOnce, time.Second/3, 3*time.Second),
 		Sequence: optional(g, "nack sequence", g.nacks), Unsent: g.option("unsent") && g.rand.IntN(2) == 0,

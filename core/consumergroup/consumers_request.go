@@ -11,6 +11,15 @@ import (
 
 func (m *Machine) startHeartbeat(h group.Host, w *wait, g *consumerGroup, req *call.ConsumerHeartbeat) {
 	if mb := g.member(req.Member); mb != nil && !mb.isClassic() && !mb.consumer.isAway() {
+		// A node that was paused can confirm a heartbeat that its client has given up. That could release a partition,
+		// or raise the epoch without the member's knowledge.
+		if mb.hasOvertaken(req.Generation) {
+			m.finish(h, w, nil, outdated())
+			return
+		}
+		if req.Generation == mb.consumer.Epoch {
+			mb.confirmedEpoch = req.Generation
+		}
 		mb.expires = h.Now().Add(mb.session)
 	}
 	converts := g.Type == call.GroupClassic && len(g.members) > 0
@@ -27,6 +36,13 @@ func (m *Machine) startHeartbeat(h group.Host, w *wait, g *consumerGroup, req *c
 		}
 		m.submit(h, w, false)
 	}
+}
+
+// hasOvertaken reports whether an epoch is the member's previous one, although it has used the current one.
+func (m *member) hasOvertaken(epoch int32) bool {
+	c := m.consumer
+	isPrevious := epoch == c.Previous && epoch > call.JoinEpoch && epoch != c.Epoch
+	return isPrevious && m.confirmedEpoch == c.Epoch
 }
 
 // readHeartbeat responds to a heartbeat that changes nothing, or asks for its confirmation.

@@ -95,6 +95,19 @@ func TestAPartitionMovesAfterItsRevocation(t *testing.T) {
 	r.is("Stable 3 2 0@0 1@0")
 }
 
+func TestAHeartbeatFromAPausedNodeChangesNothing(t *testing.T) {
+	r := newRig(t, Config{})
+	a := r.heartbeater("a", "").beat()
+	delayed := *a // it owns nothing yet
+	a.beat().has("[{1 0} {1 1}]")
+	b := r.heartbeater("b", "").beat().beat()
+	a.beat().has("[{1 0}]")
+	delayed.fails(call.ReasonGroupChanged)
+	b.beat().has("[]")
+	a.revoke()
+	b.beat().has("[{1 1}]")
+}
+
 func TestADelayedHeartbeatReleasesNothing(t *testing.T) {
 	r := newRig(t, Config{})
 	a, b := r.revoking()

@@ -63,6 +63,8 @@ type member struct {
 	expires  model.Mono // 0: its session has not started
 	due      model.Mono // when it is evicted unless it has revoked or joined as it was asked to; 0: never
 	evicting bool       // its eviction is proposed
+	// confirmedEpoch is the last epoch that it has sent while that was its current one.
+	confirmedEpoch int32
 }
 
 // Approximate sizes in memory, without strings.

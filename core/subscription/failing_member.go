@@ -33,6 +33,8 @@ const (
 	minStopping = 3
 	// nackTime is how long a member that fails at once or is stopping needs to return a message.
 	nackTime = 1500 * time.Millisecond
+	// closeTime is how long a stream that is stopping may stay open once it holds nothing.
+	closeTime = 5 * time.Second
 	// returnTime is how long a working member may be away while last attempts wait for it.
 	returnTime = time.Minute
 	// maxExpiryJitter bounds the random delay after a message that has failed before expires in a stream.
@@ -50,6 +52,7 @@ type outcomes struct {
 	// nackedAfter is the subscription's number of deliveries at the latest nack or expiry of a Pub/Sub stream or a
 	// share consumer. It is 0 once that has acked or extended a later delivery.
 	nackedAfter uint64
+	returnedAt  model.Mono // the time of that nack or expiry
 	// probationFrom is the first delivery since its latest nack or suspicion, or model.Never before that.
 	probationFrom model.Mono
 }
@@ -166,6 +169,7 @@ func (d *sharedDelivery) noteReturns(now model.Mono, items []returned) {
 		}
 		isFirstReturn := !c.outcomes.mayBeStopping()
 		c.outcomes.nackedAfter = d.st.deliveries
+		c.outcomes.returnedAt = now
 		if isFirstReturn {
 			d.suspectStreams(now)
 		}
@@ -286,7 +290,8 @@ func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *t
 	isBroken := c.outcomes.isFailing() && d.hasHealthyMember(now, b, anyMember)
 	isUnproven := isWithin(d.newMemberFailedAt, now, d.hungAfter()) && !c.outcomes.isProven(now, held)
 	mayBeBroken := isUnproven && d.hasHealthyMember(now, b, provenMember)
-	isStopping := c.outcomes.mayBeStopping() && d.hasRunningMember(now, b, held.leased > 0)
+	isSuspected := c.outcomes.mayBeStopping() && !c.hasStayedIdle(now, held)
+	isStopping := isSuspected && d.hasRunningMember(now, b, held.leased > 0)
 	yieldsToIdle := c.client != nil && held.leased > 0 && d.prefersIdleMember(now, b)
 	yieldsAll := isStopping || yieldsToIdle || (isBroken && c.outcomes.isOnProbation(now))
 	// In a share group, Kafka offers a released record to any member. Only the last attempt differs, because the record
@@ -303,6 +308,14 @@ func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *t
 		return t
 	}
 	return &limited
+}
+
+// hasStayedIdle reports whether a stream that works has held nothing for so long that it would have closed if it were
+// stopping. Without new messages it cannot show that otherwise, and the other members may all be unproven or busy.
+func (c *competing) hasStayedIdle(now model.Mono, held memberBacklog) bool {
+	o := &c.outcomes
+	isIdle := held.leased == 0 && !isWithin(max(o.ackedAt, o.returnedAt), now, closeTime)
+	return c.client != nil && o.ackedAt != 0 && isIdle
 }
 
 // awaitsWorkingMember reports whether a member that may work is absent or not known yet.

@@ -234,6 +234,18 @@ func TestARetryAvoidsAStreamThatMayBeStopping(t *testing.T) {
 	stopping.wantGave(stopping.take(3), got{2, 2})
 }
 
+func TestAStreamThatStaysOpenWithoutMessagesIsNotStopping(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	other := &testStream{bench: s.bench, member: "b"}
+	s.ackNamed(s.take(1), 0)
+	s.giveBack("anyone", s.take(2), 0, 1)
+	other.take(0)
+	s.wantGave(s.take(2))
+	s.keepAlive(closeTime)
+	other.take(0)
+	s.wantGave(s.take(2), got{1, 2})
+}
+
 func TestAStreamThatReadsOnIsNotStopping(t *testing.T) {
 	s := newStream(t, model.SubscriptionSettings{})
 	other := &testStream{bench: s.bench, member: "b"}

@@ -113,6 +113,9 @@ func (s *Store) overwriteBatches(p *part, batches []batch.View) error {
 	}
 	defer s.give(v)
 	position, err := s.place(v, batches[0].Base())
+	if damage, ok := errors.AsType[*Damaged](err); ok {
+		position, err = s.placeAfterExpired(v, batches, damage)
+	}
 	if err != nil {
 		return err
 	}
@@ -147,12 +150,21 @@ func overwrite(file disk.File, b []byte, position int64) error {
 	if !errors.Is(err, disk.ErrUnreadable) {
 		return err
 	}
+	if err := clearBadPages(file, position, position+int64(len(b))); err != nil {
+		return err
+	}
+	_, err = file.WriteAt(b, position)
+	return err
+}
+
+// clearBadPages writes zeros over the unreadable pages that have one of the bytes [from, to).
+func clearBadPages(file disk.File, from, to int64) error {
 	size, err := file.Size()
 	if err != nil {
 		return err
 	}
 	page := make([]byte, disk.PageSize)
-	for at := position / disk.PageSize * disk.PageSize; at < position+int64(len(b)); at += disk.PageSize {
+	for at := from / disk.PageSize * disk.PageSize; at < to; at += disk.PageSize {
 		if _, err := file.ReadAt(page, at); !errors.Is(err, disk.ErrUnreadable) {
 			continue
 		}
@@ -161,11 +173,7 @@ func overwrite(file disk.File, b []byte, position int64) error {
 			return err
 		}
 	}
-	if err := file.Truncate(size); err != nil { // the last page may have gone beyond it
-		return err
-	}
-	_, err = file.WriteAt(b, position)
-	return err
+	return file.Truncate(size) // the last page may have gone beyond it
 }
 
 // place is the byte at which the batch with the given base has to be. Those
@@ -187,6 +195,37 @@ func (s *Store) place(p *view, base model.Offset) (int64, error) {
 	}
 	if at != base {
 		return 0, fmt.Errorf("repair segment file %s: no batch begins with offset %d", p.name, base)
+	}
+	return position, nil
+}
+
+// placeAfterExpired is place for the log's first batch, if damage to expired batches hides its position. No replica
+// has those any more, so it counts back from the end of the damage. In any other case it returns the damage.
+func (s *Store) placeAfterExpired(v *view, batches []batch.View, damage *Damaged) (int64, error) {
+	s.mu.Lock()
+	start := s.logStart
+	s.mu.Unlock()
+	last := slices.IndexFunc(batches, func(b batch.View) bool { return b.Next() == damage.End })
+	if damage.Offset >= start || batches[0].Base() != start || last < 0 {
+		return 0, damage
+	}
+	position := v.bytes
+	if damage.End < v.end {
+		next := v.index.byOffset(damage.End)
+		if model.Offset(next.key) != damage.End {
+			return 0, damage
+		}
+		position = next.position
+	}
+	for _, b := range batches[:last+1] {
+		position -= int64(len(b))
+	}
+	if position <= damage.Position {
+		return 0, damage
+	}
+	// Reads search those bytes for the first batch; see skipExpired.
+	if err := clearBadPages(v.file, damage.Position, position); err != nil {
+		return 0, fmt.Errorf("repair segment file %s: %w", v.name, err)
 	}
 	return position, nil
 }

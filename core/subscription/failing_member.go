@@ -123,14 +123,17 @@ func (*orderedDelivery) succeeded(model.Mono, place) {}
 
 // noteFailures charges nacked messages to the members that hold them. An outdated nack says nothing about those.
 func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
+	isCharged := map[place]bool{} // a nack can name a message twice
 	for i := range items {
+		at := place{items[i].partition, items[i].offset}
 		held, _ := d.st.returned(&items[i])
 		c := d.workers[held.Session]
-		if c == nil {
+		if c == nil || isCharged[at] {
 			continue
 		}
+		isCharged[at] = true
 		c.noteSettled(now, held)
-		leasedAt := d.leaseOf(place{items[i].partition, items[i].offset}).Since
+		leasedAt := d.leaseOf(at).Since
 		isNew := c.outcomes.ackedAt == 0
 		if isNew {
 			d.newMemberFailedAt = now

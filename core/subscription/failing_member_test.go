@@ -30,6 +30,14 @@ func TestRetriesAvoidAFailingMember(t *testing.T) {
 	b.wantGave(b.draw("good", 0, 3, 4), got{1, 3}, got{2, 3}, got{3, 3})
 }
 
+func TestANackThatRepeatsAnOffsetIsOneFailure(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	b.draw("busy", 0, 1, 2)
+	b.giveBack("a", b.draw("a", 0, 1, 2), 0, 1, 1, 1)
+	b.pass(time.Second)
+	b.wantGave(b.draw("a", 0, 1, 2), got{1, 2})
+}
+
 func TestOnlyALastAttemptAvoidsAFailingMemberOfAShareGroup(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 5, ShareGroup: "workers"})
 	busy := b.draw("good", 0, 1, 2)

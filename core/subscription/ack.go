@@ -28,7 +28,7 @@ func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubs
 			result.Err = m.delivery(st).checkDelivered(want, ends)
 		}
 		if result.Err == nil {
-			m.scope(st).observeAck(h, want.ackItem)
+			m.scope(st).observeAck(h, want)
 			w.items, w.places = append(w.items, want.ackItem), append(w.places, len(w.results))
 		}
 		w.results = append(w.results, result)
@@ -45,7 +45,8 @@ func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubs
 // want is what an ack asks of one partition.
 type want struct {
 	ackItem
-	err *model.Error
+	lastDelivery uint64 // named for the highest offset; 0: none
+	err          *model.Error
 }
 
 // wantsOf gathers an ack by partition, in the order named.
@@ -84,6 +85,11 @@ func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is not a valid offset", o.Offset))
 		} else {
 			w.ahead.addOne(o.Offset)
+		}
+	}
+	for i, delivery := range req.Deliveries[:min(len(req.Deliveries), len(req.Offsets))] {
+		if w := at(req.Offsets[i].Partition); req.Offsets[i].Offset+1 == w.end() {
+			w.lastDelivery = max(w.lastDelivery, delivery)
 		}
 	}
 	for i := range wants {

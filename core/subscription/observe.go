@@ -38,13 +38,20 @@ func (s scope) observe(h host.Group) {
 func (p *partition) ackedAhead() uint64 { return p.acked.within(p.cursor, noEnd) }
 
 // observeAck takes an item of an ack that is about to be proposed.
-func (s scope) observeAck(h host.Group, item ackItem) {
-	if item.void || !s.st.partitions[item.partition].acksAnything(item) {
+func (s scope) observeAck(h host.Group, asked want) {
+	item := asked.ackItem
+	part := &s.st.partitions[item.partition]
+	if item.void || !part.acksAnything(item) {
 		return
 	}
 	s.ls.health.Succeeded(h.Now(), item.partition, item.end())
 	d := s.m.delivery(s.st)
 	last := place{item.partition, item.end() - 1}
+	// The ack of an earlier delivery does not show that the present holder has read the message, or can handle it.
+	if isLate := asked.lastDelivery != 0 && asked.lastDelivery < part.leases.Find(last.offset).Delivery; isLate {
+		s.countSuccesses(h.Now(), nil, item)
+		return
+	}
 	lease := d.leaseOf(last)
 	s.ls.health.Settled(h.Now(), lease)
 	s.countSuccesses(h.Now(), s.holderOf(lease), item)

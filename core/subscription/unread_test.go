@@ -165,6 +165,18 @@ func TestUnreadMessagesStayLeasedWhileTheClientWorks(t *testing.T) {
 	s.wantGave(s.take(3), got{1, 2}, got{2, 1})
 }
 
+func TestALateAckOfAnEarlierDeliverySaysNothingAboutTheHolder(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	s.extendNamed(s.take(1), 0, 200*time.Second)
+	earlier := s.take(2)
+	s.extendNamed(earlier, 1, time.Second)
+	s.live(4 * time.Second)
+	s.wantGave(s.take(3), got{1, 2}, got{2, 1})
+	s.ackNamed(earlier, 1)
+	s.live(90 * time.Second)
+	s.wantLeased(0, 2)
+}
+
 func TestAFrozenClientKeepsUnreadMessagesForAMinute(t *testing.T) {
 	s := newStream(t, model.SubscriptionSettings{})
 	s.extendNamed(s.take(1), 0, 10*time.Second)

@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // heartbeatLoop keeps the membership of a process with group.protocol=consumer. Like Kafka's clients, it sends only
@@ -29,6 +30,7 @@ type heartbeatLoop struct {
 	revokeDone   time.Duration     // when its handlers will have ended
 	lastSent     time.Duration
 	lastAccepted time.Duration // when it sent its last successful heartbeat; 0: none since it joined
+	timedOutJoin string        // the member ID of its last join without a response
 }
 
 func (m *groupMember) startHeartbeats() {
@@ -88,6 +90,9 @@ func (l *heartbeatLoop) send() {
 	l.lastSent = now
 	done := func(result call.ClientResult, err *model.Error) {
 		if err != nil {
+			if q.Generation == call.JoinEpoch && err.Code == model.DeadlineExceeded {
+				l.timedOutJoin = q.Member
+			}
 			l.fail(err)
 			return
 		}
@@ -190,7 +195,13 @@ func (l *heartbeatLoop) checkRemoval(err *model.Error) {
 	wasSilent := w.Loop.Now-l.lastAccepted >= l.group.session*49/50
 	wasSlow := l.revokeAsked != 0 && w.Loop.Now-l.revokeAsked >= l.rebalanceTimeout()*49/50
 	mayBeReplaced := l.ref.Instance != "" && l.group.membership.removals[l.ref.Instance] > 0
-	if l.lastAccepted != 0 && !wasSilent && !wasSlow && !mayBeReplaced {
+	if l.lastAccepted == 0 || wasSilent || wasSlow || mayBeReplaced {
+		return
+	}
+	// A paused node forwards a join whose cancellation it has not got. As in Kafka, that raises the member's epoch.
+	mayHaveJoinedAgain := kafka.GroupCode(err) == kafka.FencedMemberEpoch && l.timedOutJoin == l.ref.Member
+	l.timedOutJoin = ""
+	if !w.Excused(world.JoinArrivesLate, mayHaveJoinedAgain) {
 		w.Violate(groupKeepsMember, "%s got %v only %v after a successful heartbeat", l.ref.Member, err,
 			w.Loop.Now-l.lastAccepted)
 	}

@@ -1,7 +1,7 @@
 // Package prefetch decides how many messages a consumer holds ahead of its handlers.
 //
 // A message in a buffer is out of every other member's reach, so the amount is a time and not a count: each handler
-// may have Target of work waiting, by the measured time per message. Until the first call has ended,
+// may have Target of work waiting, by the measured time per successful message. Until the first success,
 // nothing waits. web/client has the same rules, and also bounds the growth, because its clock is coarse.
 //
 // The caller must call Begin and End around each handler call, and Refresh before it acts on Capacity.
@@ -31,6 +31,7 @@ const (
 // sample is a sum of finished calls.
 type sample struct {
 	calls, messages int
+	failed          int // of the messages
 	busy            time.Duration
 }
 
@@ -96,6 +97,10 @@ func (e *Estimator) Continue(now, began model.Mono) {
 	e.refreshIfStale(now)
 }
 
+// Fail takes a failed message out of the measured rate. Failures are often instant. After an outage, each member in
+// turn would otherwise take the whole backlog, and keep it from the others until it finds that the jobs are slow.
+func (e *Estimator) Fail() { e.current.failed++ }
+
 func (e *Estimator) record(took time.Duration, messages int) {
 	e.current.calls++
 	e.current.messages += messages
@@ -116,11 +121,12 @@ func (e *Estimator) refreshIfStale(now model.Mono) {
 func (e *Estimator) Refresh(now model.Mono) {
 	e.refreshedAt = now
 	calls := e.previous.calls + e.current.calls
-	messages := float64(e.previous.messages + e.current.messages)
+	messages := e.previous.messages + e.current.messages
+	succeeded := max(0, messages-e.previous.failed-e.current.failed)
 	busy := max(e.previous.busy+e.current.busy, 1)
 	e.usualCall = busy / time.Duration(max(calls, 1))
 	e.isQuick = calls >= quickCalls && e.usualCall < refreshInterval
-	e.perHandler = messages * float64(Target) / float64(busy)
+	e.perHandler = float64(succeeded) * float64(Target) / float64(busy)
 
 	// A call that has outlasted the usual time by Target may take any time, so nothing waits for its handler.
 	usualStart := now.Add(-e.usualCall)

@@ -36,6 +36,17 @@ func TestCapacityIsTwoSecondsOfWork(t *testing.T) {
 	}
 }
 
+func TestInstantFailuresAddNoCapacity(t *testing.T) {
+	e := New(1, 1)
+	for range 100 {
+		e.Fail()
+	}
+	now := run(e, 1, 100, time.Microsecond)
+	wantCapacity(t, e, 1)
+	run(e, now, 1, time.Second/2)
+	wantCapacity(t, e, 4)
+}
+
 func TestCapacityFollowsASlowdown(t *testing.T) {
 	e := New(1, 1)
 	now := run(e, 1, 1000, time.Millisecond)

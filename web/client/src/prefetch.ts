@@ -12,10 +12,12 @@ const growth = 256;
 interface Sample {
   calls: number;
   messages: number;
+  /** How many of the messages have failed. */
+  failed: number;
   busyMs: number;
 }
 
-const emptySample = (): Sample => ({ calls: 0, messages: 0, busyMs: 0 });
+const emptySample = (): Sample => ({ calls: 0, messages: 0, failed: 0, busyMs: 0 });
 
 /** A handler call in progress. Times in this file are those of `now` in clock.ts. */
 export interface RunningCall {
@@ -85,11 +87,17 @@ export class Estimator<Call extends RunningCall = RunningCall> {
     this.#current = emptySample();
   }
 
+  /** Takes a failed message out of the measured rate, because failures are often instant. */
+  fail(): void {
+    this.#current.failed++;
+  }
+
   estimate(time: number): Estimate {
     const calls = this.#previous.calls + this.#current.calls;
     const messages = this.#previous.messages + this.#current.messages;
     const busyMs = this.#previous.busyMs + this.#current.busyMs;
-    const perHandler = messages * Math.min(targetMs / busyMs, growth / this.handlers);
+    const succeeded = Math.max(0, messages - this.#previous.failed - this.#current.failed);
+    const perHandler = succeeded * Math.min(targetMs / busyMs, growth / this.handlers);
     const usualCallMs = busyMs / Math.max(calls, 1);
     const { due, nextDueAt } = this.#dueCalls(time, usualCallMs);
     const expectedCalls = Math.min((this.handlers * targetMs) / usualCallMs, growth * calls);

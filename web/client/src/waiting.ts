@@ -105,6 +105,10 @@ export class WaitingMessages {
     this.#pullAt = -Infinity;
   }
 
+  noteNack(): void {
+    this.#speed.fail();
+  }
+
   room(time: number): Room {
     const estimate = this.#speed.estimate(time);
     const { capacity, share, calls, nextDueAt } = estimate;

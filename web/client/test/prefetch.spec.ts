@@ -111,6 +111,18 @@ for (const [form, consume] of Object.entries(forms)) {
   });
 }
 
+testInFakeTime("instant failures do not enlarge the prefetch", async () => {
+  const broker = new FakeBroker({ maxAttempts: 1 });
+  broker.publish(1000);
+  running = subscribe(broker).run(async ({ offset }) => {
+    if (offset < 20n) throw new Error("the database is down");
+    await work(45_000);
+  });
+  await time.advance(1500);
+  expect(broker.count("dead")).toBe(20);
+  expect(broker.count("leased")).toBe(1);
+});
+
 testInFakeTime("a handler that has slowed down keeps no message waiting for long", async () => {
   const broker = new FakeBroker();
   broker.publish(1000);

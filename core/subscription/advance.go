@@ -127,6 +127,7 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 		return
 	}
 	if st := m.state.subscriptions[id]; st != nil {
+		m.scope(st).adoptSettings(h)
 		m.scope(st).syncBreaker(h)
 	}
 	m.wake(h, id)
@@ -150,6 +151,18 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 		}
 	}
 	m.noteDeadline(h, id)
+}
+
+// adoptSettings corrects the timers of a leader that began without the subscription's settings.
+func (s scope) adoptSettings(h host.Group) {
+	if !s.ls.awaitsSettings {
+		return
+	}
+	t := s.m.terms(h, s.st.id)
+	if s.ls.known {
+		s.ls.awaitsSettings = false
+		s.m.delivery(s.st).restartTimers(h, &t)
+	}
 }
 
 func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubscription) command {

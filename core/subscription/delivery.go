@@ -19,6 +19,8 @@ import (
 type delivery interface {
 	// resume takes over from an earlier leader.
 	resume(h host.Group, t *terms)
+	// restartTimers repeats the part of resume that depends on the ack deadline.
+	restartTimers(h host.Group, t *terms)
 	// check runs before any request is served, and rejects those that the mode does not support.
 	check(h host.Group, req call.Request) *model.Error
 

@@ -50,6 +50,9 @@ type proposal struct {
 
 // leadSubscription is the leader's memory of one subscription.
 type leadSubscription struct {
+	// awaitsSettings says that this leader began without them, so that inherited leases have the longest deadline.
+	awaitsSettings bool
+
 	settings     model.SubscriptionSettings // as last known
 	known        bool                       // they were, under this leader
 	busy         kind                       // structural command under way; 0: none

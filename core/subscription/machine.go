@@ -195,6 +195,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 		}
 		t := m.terms(h, id)
 		m.delivery(st).resume(h, &t)
+		ls.awaitsSettings = !ls.known
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
 		ls.gate.Sync(&st.breaker, h.Now())

@@ -107,6 +107,8 @@ func (d *orderedDelivery) resume(host.Group, *terms) {
 	}
 }
 
+func (*orderedDelivery) restartTimers(host.Group, *terms) {} // its deadlines are computed from the current terms
+
 func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	if g, ok := req.(*call.Grant); ok && g.Detached != nil {
 		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.ref)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -175,6 +176,23 @@ func TestALateAckOfAnEarlierDeliverySaysNothingAboutTheHolder(t *testing.T) {
 	s.ackNamed(earlier, 1)
 	s.live(90 * time.Second)
 	s.wantLeased(0, 2)
+}
+
+func TestLeasesExpireOnceANewLeaderHasItsCatalog(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	s.take(1)
+	catalog := s.Cat
+	s.follower.Cat = grouptest.NewCatalog()
+	s.follower.Cat.V = 0
+	s.failover()
+	s.pass(2 * time.Minute)
+	s.wantLeased(0)
+	s.Cat = catalog
+	s.machine().CatalogChanged(s.Host)
+	s.pass(9 * time.Second)
+	s.wantLeased(0)
+	s.pass(2 * time.Second)
+	s.wantLeased()
 }
 
 func TestAFrozenClientKeepsUnreadMessagesForAMinute(t *testing.T) {

@@ -30,7 +30,8 @@ type heartbeatLoop struct {
 	revokeDone   time.Duration     // when its handlers will have ended
 	lastSent     time.Duration
 	lastAccepted time.Duration // when it sent its last successful heartbeat; 0: none since it joined
-	timedOutJoin string        // the member ID of its last join without a response
+	// abandoned is the sender of its last heartbeat that timed out at a paused node.
+	abandoned call.GroupMemberRef
 }
 
 func (m *groupMember) startHeartbeats() {
@@ -88,10 +89,11 @@ func (l *heartbeatLoop) send() {
 	}
 	q := l.request()
 	l.lastSent = now
+	node := l.run.World.Nodes[l.Node]
 	done := func(result call.ClientResult, err *model.Error) {
 		if err != nil {
-			if q.Generation == call.JoinEpoch && err.Code == model.DeadlineExceeded {
-				l.timedOutJoin = q.Member
+			if err.Code == model.DeadlineExceeded && node.Paused {
+				l.abandoned = q.GroupMemberRef
 			}
 			l.fail(err)
 			return
@@ -198,10 +200,11 @@ func (l *heartbeatLoop) checkRemoval(err *model.Error) {
 	if l.lastAccepted == 0 || wasSilent || wasSlow || mayBeReplaced {
 		return
 	}
-	// A paused node forwards a join whose cancellation it has not got. As in Kafka, that raises the member's epoch.
-	mayHaveJoinedAgain := kafka.GroupCode(err) == kafka.FencedMemberEpoch && l.timedOutJoin == l.ref.Member
-	l.timedOutJoin = ""
-	if !w.Excused(world.JoinArrivesLate, mayHaveJoinedAgain) {
+	// A node that resumes forwards a heartbeat whose cancellation it has not got. If that is a join, or looks like the
+	// retry after a lost response, it can raise the member's epoch, as in Kafka.
+	hasAbandoned := l.abandoned.Member == l.ref.Member && l.abandoned.Generation < l.ref.Generation
+	l.abandoned = call.GroupMemberRef{}
+	if !w.Excused(world.HeartbeatArrivesLate, hasAbandoned && kafka.GroupCode(err) == kafka.FencedMemberEpoch) {
 		w.Violate(groupKeepsMember, "%s got %v only %v after a successful heartbeat", l.ref.Member, err,
 			w.Loop.Now-l.lastAccepted)
 	}

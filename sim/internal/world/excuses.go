@@ -42,14 +42,14 @@ var (
 		"reference/storage.md", "If other replicas are down too, the publish ends with `UNKNOWN_OUTCOME`"}
 	PageStaysLost = Excuse{"compaction goes on: a recovery without the store has left a lost page",
 		"reference/storage.md", "It cannot if an indexed object is missing"}
-	JoinArrivesLate = Excuse{"a Kafka member keeps its epoch: a join that it has given up can take effect later",
+	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out at a paused node",
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
 		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish,
-		PageStaysLost, JoinArrivesLate}
+		PageStaysLost, HeartbeatArrivesLate}
 )
 
 // Excused returns applies, and records the excuse if that is true.

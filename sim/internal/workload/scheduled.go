@@ -241,7 +241,7 @@ func (r *Runner) drainScheduled(c *Client) string {
 		}
 		waiting := slices.DeleteFunc(listed, func(id string) bool { return slices.Contains(distant, id) })
 		if len(waiting) == 0 && int(page.Pending) == len(distant) {
-			return ""
+			return r.releasesUnderWay()
 		}
 		if givesUp() && len(waiting) > 0 {
 			l.cancel(c, waiting)
@@ -249,6 +249,21 @@ func (r *Runner) drainScheduled(c *Client) string {
 		return fmt.Sprintf("scheduling: %d of %d pending messages are not released: %s",
 			int(page.Pending)-len(distant), page.Pending, page.Problem)
 	})
+}
+
+// releasesUnderWay names a topic whose last due messages are no longer pending, but have not reached their partitions.
+func (r *Runner) releasesUnderWay() string {
+	for _, n := range r.World.Nodes {
+		if !n.Up {
+			continue
+		}
+		for topic, status := range n.Host.Shard().Schedules {
+			if status.Overdue > 0 {
+				return fmt.Sprintf("scheduling: a release to %s is %v overdue at %s", topic, status.Overdue, n.ID)
+			}
+		}
+	}
+	return ""
 }
 
 func (l *scheduleLoad) stop() {
@@ -298,14 +313,18 @@ func (r *Runner) checkScheduled() {
 	}
 }
 
-// releaseTime returns when a message of a final log was appended.
+// releaseTime returns when a message of a final log was appended. It prefers the true time, because the append time
+// is behind if the leader's clock is wrong, or if the leader has just started and cannot compare its clock yet.
 func (r *Runner) releaseTime(log checker.FinalLog, stored checker.LogMessage) model.Wall {
 	catalog, why := r.World.Catalog()
-	if why != "" || !r.World.HadWrongClock() {
+	if why != "" {
 		return stored.AppendTime
 	}
 	t, _ := catalog.Topic(log.Topic)
-	return r.World.FirstApplied(t.Partitions[log.Partition], stored.Offset) // the append time may be a wrong clock's
+	if at, observed := r.World.FirstApplied(t.Partitions[log.Partition], stored.Offset); observed {
+		return at
+	}
+	return stored.AppendTime
 }
 
 // checkRelease checks a message of the final log. The previous one of its partition may be nil.

@@ -96,11 +96,17 @@ func (r retention) check(n *Node, g model.GroupID, applied uint64, m *partition.
 	l.applied, l.next = applied, m.Next()
 }
 
-// FirstApplied returns the true time at which a committed message was first applied.
-func (w *World) FirstApplied(g model.GroupID, offset model.Offset) model.Wall {
-	seen := w.Invariants.retention[g].seen
-	i := sort.Search(len(seen), func(i int) bool { return seen[i].next > offset })
-	return seen[i].at
+// FirstApplied returns the true time at which a committed message was first applied, if that was observed.
+func (w *World) FirstApplied(g model.GroupID, offset model.Offset) (at model.Wall, observed bool) {
+	l := w.Invariants.retention[g]
+	if l == nil {
+		return 0, false
+	}
+	i := sort.Search(len(l.seen), func(i int) bool { return l.seen[i].next > offset })
+	if i == len(l.seen) {
+		return 0, false
+	}
+	return l.seen[i].at, true
 }
 
 // checkLag checks that a subscription's lag counts the kept messages from its cursor on.

@@ -63,6 +63,9 @@ func (s *step) seek(q *call.Seek) {
 	d.generation++
 	d.contend()
 	d.reassigned = s.now.To
+	if d.inherited != 0 { // the ack deadline at the seek counts, whatever it was at the failover or becomes later
+		d.unreported = max(d.unreported, d.inherited+d.settings.AckDeadline)
+	}
 	got := s.Result.(*call.SeekResult)
 	expectEqual("generation", got.Generation, d.generation)
 	cursors := map[model.Partition]model.Offset{}

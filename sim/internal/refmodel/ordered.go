@@ -140,8 +140,9 @@ func (p *partition) releaseFrom(offset int) {
 func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (outcomes []any) {
 	part, number := &d.partitions[named.partition], nackNumber{}
 	if m != nil && q.Sequence != 0 {
-		number = nackNumber{m.session, q.Sequence}
+		number = nackNumber{session: m.session, sequence: q.Sequence}
 		if part.nacked.session == number.session && number.sequence <= part.nacked.sequence {
+			d.unknown = d.unknown || part.nacked.unsure
 			return []any{nil} // a repetition
 		}
 	}
@@ -150,6 +151,7 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 	// The number outlasts a seek, after which the model judges the subscription again.
 	succeededUnjudged := d.unknown && s.Err == nil
 	if number.session != 0 && (maySucceed || succeededUnjudged) {
+		number.unsure = s.Err != nil && (len(outcomes) > 1 || d.unknown)
 		part.nacked = number
 	}
 	if !maySucceed {

@@ -119,9 +119,6 @@ func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time
 	}
 	if hasSeeked := d.generation > model.FirstGeneration(d.id); certainly && hasSeeked && d.settings.KeyOrdered {
 		first = max(first, d.unreported)
-		if d.inherited != 0 { // the coordinator goes by the current ack deadline, also if that was raised since
-			first = max(first, d.inherited+d.settings.AckDeadline)
-		}
 	}
 	return max(first, skips)
 }

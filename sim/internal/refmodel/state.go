@@ -118,6 +118,7 @@ type cursorRun struct {
 type nackNumber struct {
 	session  int
 	sequence uint64
+	unsure   bool // the call failed, and this partition may have been the cause
 }
 
 // message is a subscription's view of one message.

@@ -208,6 +208,7 @@ func (w *shareWorker) endCall(willReturn bool) {
 	if willReturn {
 		outcome = progress.Interrupted
 	}
+	w.call.HasLostLock = w.buffer[0].session.isClosed || !w.run.isLocked(w.buffer[0])
 	w.call.End(outcome)
 	w.call = nil
 	w.buffer = w.buffer[1:]

@@ -69,7 +69,7 @@ func (m *Monitor) recordEnd(c *Call, outcome Outcome) {
 			h.longCallEndedAt = now
 			msg.longCallEndedAt = now
 		}
-		if m.mayHaveLostLock(c) {
+		if c.HasLostLock || m.mayHaveLostLock(c) {
 			h.failed = append(h.failed, now)
 		}
 		switch outcome {

@@ -42,6 +42,9 @@ type Member struct {
 
 // Call is a running handler.
 type Call struct {
+	// HasLostLock says that the broker cannot count the call as a success, whatever its outcome.
+	HasLostLock bool
+
 	member   *Member
 	messages []*Message
 	began    time.Duration

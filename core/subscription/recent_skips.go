@@ -13,30 +13,64 @@ import (
 // recentSkips are the messages that an operator has skipped, for the members whose handlers may still run.
 // A failover forgets them.
 type recentSkips struct {
-	messages []heldMessage
+	messages []place
+	revoked  []revokedLease
 	latest   model.Mono
 }
 
-// heldMessage is a skipped message with the lease that it had in shared mode, if any.
-type heldMessage struct {
-	place
-	lease lease.Lease
+// revokedLease is a lease that a skip has ended under key order: of a skipped message, or of a later one of its key.
+// Its member goes on with these messages until its next heartbeat.
+type revokedLease struct {
+	partition model.Partition
+	lease.Lease
 }
 
-const maxRecentSkips = 1000
+func (r *revokedLease) isNamedBy(item returned) bool {
+	return r.partition == item.partition && r.Delivery == item.delivery && r.From <= item.offset && item.offset < r.To
+}
 
-func (r *recentSkips) add(now model.Mono, held heldMessage) {
-	if len(r.messages) == maxRecentSkips {
-		r.messages = r.messages[1:]
-	}
-	r.messages = append(r.messages, held)
+const (
+	maxRecentSkips   = 1000
+	maxRevokedLeases = 10_000
+)
+
+func (r *recentSkips) add(now model.Mono, messages []place, revoked []revokedLease) {
+	r.messages = append(r.messages, messages...)
+	r.messages = r.messages[max(0, len(r.messages)-maxRecentSkips):]
+	r.revoked = append(r.revoked, revoked...)
+	r.revoked = r.revoked[max(0, len(r.revoked)-maxRevokedLeases):]
 	r.latest = now
+}
+
+// leasesRevokedWith returns the leases that end when some messages of a partition are skipped.
+func (s *subscription) leasesRevokedWith(skipped []place) (revoked []revokedLease) {
+	if !s.keyed || len(skipped) == 0 {
+		return nil
+	}
+	p := skipped[0].partition
+	leases := &s.partitions[p].leases
+	firstOfKey := map[lease.Key]model.Offset{}
+	for _, at := range slices.Backward(skipped) {
+		l := leases.Find(at.offset)
+		if l.State.HasLease() && l.Key != lease.NoKey && !l.Policy.OutlivesSession {
+			firstOfKey[l.Key] = at.offset
+		}
+	}
+	for l := range leases.Leases() {
+		first, isSkipped := firstOfKey[l.Key]
+		if isSkipped && l.To > first && len(revoked) < maxRevokedLeases {
+			l.From = max(l.From, first)
+			revoked = append(revoked, revokedLease{p, l})
+		}
+	}
+	return revoked
 }
 
 // list returns them until every member has sent a heartbeat or lost its session.
 func (r *recentSkips) list(now model.Mono, session time.Duration) (list []call.PartitionOffset) {
 	if now > r.latest.Add(2*session) {
 		r.messages = nil
+		r.revoked = nil
 	}
 	for i := range r.messages {
 		list = append(list, call.PartitionOffset{Partition: r.messages[i].partition, Offset: r.messages[i].offset})
@@ -45,26 +79,28 @@ func (r *recentSkips) list(now model.Mono, session time.Duration) (list []call.P
 }
 
 // returnAfterSkipped precedes a nack with key order. Its member has dropped the later messages of each key, but the
-// nack of a skipped message has no effect, so those would wait for their ack deadline.
+// nack of a revoked lease has no effect, so those that it has received since would wait for their ack deadline.
 func (d *sharedDelivery) returnAfterSkipped(h host.Group, nacked []returned) {
-	if !d.st.keyed {
-		return
-	}
+	skips := &d.ls.skips
 	c := &returnCommand{id: d.st.id, limit: maxFailed}
-	for i := range d.ls.skips.messages {
-		skipped := &d.ls.skips.messages[i]
-		old := skipped.lease
-		isNamed := func(r returned) bool {
-			return r.delivery == old.Delivery && skipped.place == place{r.partition, r.offset}
-		}
-		dropsKey := old.State.HasLease() && old.Key != lease.NoKey && !old.Policy.OutlivesSession
-		if !dropsKey || !slices.ContainsFunc(nacked, isNamed) {
+	for _, item := range nacked {
+		i := slices.IndexFunc(skips.revoked, func(r revokedLease) bool { return r.isNamedBy(item) })
+		if i < 0 {
 			continue
 		}
-		skipped.lease = lease.Lease{} // a delayed copy of the nack must not take a running message
-		for l := range d.st.partitions[skipped.partition].leases.Leases() {
-			if l.Session == old.Session && l.Key == old.Key && l.From > skipped.offset {
-				c.items = append(c.items, returned{skipped.partition, d.st.generation, l.From, l.Delivery})
+		old := skips.revoked[i]
+		isOfOldKey := func(l lease.Lease) bool { return l.Session == old.Session && l.Key == old.Key }
+		// A delayed copy of the nack must not take a running message.
+		skips.revoked = slices.DeleteFunc(skips.revoked, func(r revokedLease) bool {
+			return r.partition == old.partition && isOfOldKey(r.Lease)
+		})
+		leases := &d.st.partitions[old.partition].leases
+		if leases.IsLeased(item.offset) {
+			continue // if that is to the same member, it keeps the later messages of the new delivery
+		}
+		for l := range leases.Leases() {
+			if isOfOldKey(l) && l.From > item.offset {
+				c.items = append(c.items, returned{old.partition, d.st.generation, l.From, l.Delivery})
 				break // the key's later leases end with it
 			}
 		}

@@ -30,7 +30,9 @@ type skipMessageCommand struct {
 	messages   intervals
 	lastErrors []handlerError // ascending
 
-	held []heldMessage // not encoded: those of the messages whose handlers may run, as the proposer saw it
+	// These are not encoded. They are as the proposer saw them.
+	held    []place // those of the messages whose handlers may run, ascending
+	revoked []revokedLease
 }
 
 type handlerError struct {
@@ -244,10 +246,11 @@ func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.S
 	part := m.noted(st, req.Partition)
 	if c.end == 0 {
 		c.lastError = part.lastError(req.Offset)
-		c.held = []heldMessage{{c.at, part.leases.Find(req.Offset)}}
+		c.held = []place{c.at}
 	} else {
 		c.describeRange(st, part)
 	}
+	c.revoked = st.leasesRevokedWith(c.held)
 	m.hold(w)
 	m.proposeFor(h, c, w)
 }
@@ -259,7 +262,7 @@ func (v *skipMessageCommand) describeRange(st *subscription, part notedPartition
 		// An ordered member starts with the lowest offsets.
 		mayRun := !st.shared() || part.leases.IsLeased(o)
 		if mayRun && len(v.held) < maxRecentSkips {
-			v.held = append(v.held, heldMessage{place{v.at.partition, o}, part.leases.Find(o)})
+			v.held = append(v.held, place{v.at.partition, o})
 		}
 		text := part.lastError(o)
 		if text != "" && !v.discard && errorBytes+len(text) <= maxSkipErrorBytes {
@@ -284,9 +287,7 @@ func (p notedPartition) lastError(o model.Offset) string {
 func (m *Machine) skipMessageApplied(h host.Group, p *proposal, c *skipMessageCommand, out outcome) {
 	if c.cause != causeBreaker {
 		if out.err == nil {
-			for _, held := range c.held {
-				m.lead.subscription(c.id).skips.add(h.Now(), held)
-			}
+			m.lead.subscription(c.id).skips.add(h.Now(), c.held, c.revoked)
 		}
 		m.finish(h, p.waits[0], c.response(out), out.err)
 		m.advance(h, c.id)

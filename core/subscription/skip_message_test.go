@@ -70,3 +70,23 @@ func TestTheNackOfASkippedMessageReturnsItsKey(t *testing.T) {
 	b.giveBack("a", running, 0, 0) // a delayed copy
 	b.wantGave(b.draw("b", 0, 2, 3, "k"))
 }
+
+func TestTheNackOfAMessageBehindASkippedOneReturnsItsKey(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true})
+	running := b.draw("a", 0, 2, 3, "k")
+	must[*call.Empty](b, &call.SkipDelivery{Target: target(), Discard: true})
+	b.wantGave(b.draw("b", 0, 1, 3, "k"), got{1, 1})
+	b.ackEach("b", running.Generation, 1)
+	b.wantGave(b.draw("a", 0, 2, 3, "k"), got{2, 1})
+	b.giveBack("a", running, 0, 1)
+	b.wantGave(b.draw("a", 0, 2, 3, "k"), got{2, 1})
+}
+
+func TestTheNackOfARevokedLeaseLeavesItsNewDelivery(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true})
+	running := b.draw("a", 0, 2, 3, "k")
+	must[*call.Empty](b, &call.SkipDelivery{Target: target(), Discard: true})
+	b.wantGave(b.draw("a", 0, 2, 3, "k"), got{1, 1}, got{2, 1})
+	b.giveBack("a", running, 0, 1)
+	b.wantGave(b.draw("a", 0, 3, 3, "k"))
+}

@@ -106,9 +106,9 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 			continue
 		}
 		failingFor := f.failingFor(s.m.state.clock.Aged)
-		note.failsAlone = s.failsAlone(h.Now(), note.member, s.ls.health.FailingFor(h.Now(), failingFor, 0))
 		part.notes.edit(at.offset).addFailedOn(note.member)
 		if part.failedAt(at.offset) < notedFailures {
+			note.failsAlone = s.failsAlone(h.Now(), note.member, s.ls.health.FailingFor(h.Now(), failingFor, 0))
 			part.notes.edit(at.offset).report = &note
 		}
 		if len(part.failed) > notedFailures {

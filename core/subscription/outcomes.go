@@ -64,7 +64,9 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 	if holder := s.ls.sessions[member]; holder != nil {
 		succeededAt = holder.work.succeededAt
 	}
-	return succeededAt != 0 && now.Sub(succeededAt) <= min(failingFor/2, failingFor-health.PoisonAfter)
+	othersSucceed := succeededAt != 0 && now.Sub(succeededAt) <= min(failingFor/2, failingFor-health.PoisonAfter)
+	// After an outage, the message with the longest backoff would otherwise be blamed once the others have succeeded.
+	return othersSucceed && !s.st.hasSeveralRepeatedFailures()
 }
 
 // describeOutcomes adds the facts that need cluster version 7 to a description.

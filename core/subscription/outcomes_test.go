@@ -22,3 +22,19 @@ func TestOnlyASingleFailingMessageFailsAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLastMessageToRecoverDoesNotFailAlone(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
+	b.Cat.Cluster = compat.V7
+	var log testLog
+	for range 30 {
+		log.end += 5
+		b.handleFor(time.Second, log, 100, func(o model.Offset) bool { return o >= 2 })
+	}
+	if r := b.ackEach("a", b.grant("a", 0).Generation, 1); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	if b.described().Cursors[0].Progress.FailsAlone {
+		t.Error("a message that has only failed together with another one is blamed")
+	}
+}

@@ -191,6 +191,9 @@ func (cp *copier) copyMore(m *member) {
 		return
 	}
 	if c.at >= c.end {
+		if slices.Contains(c.rolls, c.at) { // the active segment is empty, so no copied batch has closed the one before
+			cp.emit(SegmentRoll{m.id, c.at})
+		}
 		c.waiting = true
 		c.retryAt = model.Never
 		cp.lastSync++

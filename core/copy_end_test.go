@@ -63,3 +63,32 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 		t.Error("a request outlives its sender, whose next process reuses the ID")
 	}
 }
+
+// Without the roll, the replica could delete the closed segment only together with the next one.
+func TestCopyClosesTheSegmentBeforeAnEmptyOne(t *testing.T) {
+	r := newLapsing(t, Limits{SegmentAge: time.Second})
+	n1, n3 := r.nodes["n1"], r.nodes["n3"]
+	r.lapse()
+	r.run(time.Second)
+	end := n1.machine().HighWatermark()
+	r.until("the active segment to be empty", func() bool {
+		segments := n1.machine().Segments()
+		return segments[len(segments)-1].Base == end
+	})
+	for _, n := range []*rigNode{n1, r.nodes["n2"]} { // so that no earlier snapshot is sent
+		n.crash()
+		n.start()
+	}
+	rolled := false
+	r.stop = func(n *rigNode, e Effect) bool {
+		if roll, ok := e.(SegmentRoll); ok && n == n3 && roll.At == end {
+			rolled = true
+		}
+		return false
+	}
+	n3.start()
+	r.until("n3 to catch up", func() bool { return n3.machine().HighWatermark() == end })
+	if !rolled {
+		t.Fatalf("n3 has not closed the segment that ends at %d", end)
+	}
+}

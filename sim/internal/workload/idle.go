@@ -19,6 +19,9 @@ func (r *Runner) checkIdle() (stuck string) {
 			}
 			return ""
 		}))
+		if stuck == "" {
+			n.CheckSegmentFiles()
+		}
 	}
 	if s := w.Stream("verification"); stuck == "" {
 		faults.CheckVerification(random.Pick(s, w.Nodes...), s, r.Final.Logs)

@@ -200,7 +200,7 @@ func (c *cluster) checkIdle() {
 	c.eventually("replicas converge", func() bool { return c.Diverging() == "" })
 	for _, n := range c.Nodes {
 		c.resolves(n.LeftoverWork())
-		n.CheckSegmentFiles()
+		c.resolves(n.SegmentWithoutFile)
 	}
 }
 

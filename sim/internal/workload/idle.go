@@ -20,7 +20,7 @@ func (r *Runner) checkIdle() (stuck string) {
 			return ""
 		}))
 		if stuck == "" {
-			n.CheckSegmentFiles()
+			r.require("each segment begins a file", n.SegmentWithoutFile)
 		}
 	}
 	if s := w.Stream("verification"); stuck == "" {

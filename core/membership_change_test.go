@@ -105,3 +105,25 @@ func TestAddressAnnouncementDoesNotUndoARemoval(t *testing.T) {
 		t.Error("the removed node is a member again")
 	}
 }
+
+// A member that was cut off can still be asking for a node to be added when that has joined and left.
+func TestDelayedJoinDoesNotUndoARemoval(t *testing.T) {
+	r := newRig(t, 4, Limits{})
+	r.startAll()
+	r.createTopic("orders", 1, 1)
+	leader := r.waitForLeader(model.MetaGroup)
+	others := r.otherNodes(leader.id)
+	member, removed := r.nodes[others[0]], r.nodes[others[2]]
+	r.mustAdmin(leader.id, &call.DrainNode{Node: removed.id})
+	r.run(10 * time.Second)
+
+	r.cut = func(_, to model.NodeID) bool { return to == removed.id }
+	r.mustAdmin(leader.id, &call.RemoveNode{Node: removed.id})
+	r.until("the removal", func() bool { return !leader.s.inCatalog(removed.id) })
+	member.s.askMeta(&call.JoinNode{Node: removed.id, Disk: removed.disk})
+	member.step(Tick{})
+	r.run(5 * time.Second)
+	if leader.s.inCatalog(removed.id) {
+		t.Error("the removed node is a member again")
+	}
+}

@@ -26,12 +26,19 @@ func (s *Shard) inCatalog(id model.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes(), func(n *model.Node) bool { return n.ID == id })
 }
 
-// undoesRemoval reports whether a removed or leaving node announces a new address. That is the only
-// JoinNode that a node sends for itself, and applying it would make the node a member again.
+// undoesRemoval reports whether a request would make a removed or leaving node a member again.
 func (s *Shard) undoesRemoval(from model.NodeID, req call.Request) bool {
 	join, ok := req.(*call.JoinNode)
-	return ok && join.Node == from &&
-		!slices.ContainsFunc(s.Nodes(), func(n *model.Node) bool { return n.ID == from && !n.Leaving })
+	if !ok {
+		return false
+	}
+	if announcesAddress := join.Node == from; announcesAddress {
+		return !slices.ContainsFunc(s.Nodes(), func(n *model.Node) bool { return n.ID == from && !n.Leaving })
+	}
+	// A member that was cut off may repeat a request from before the node joined. A node that is still empty may join.
+	p := s.peers.get(join.Node)
+	wasMember := p != nil && p.registered == join.Disk && !p.empty
+	return wasMember && !s.inCatalog(join.Node)
 }
 
 func (s *Shard) tellRemoved(p *peer) {

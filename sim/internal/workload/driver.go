@@ -22,6 +22,8 @@ type Client struct {
 	away *random.Stream // which batches go elsewhere; nil: none
 	dead bool           // stopped for good: answers are dropped
 
+	avoidedUntil map[int]time.Duration // by node; see leaveNode
+
 	security *security // nil: its calls are unrestricted
 	// hasHandovers says that it is a member with a name of its own that takes part in handovers.
 	hasHandovers bool
@@ -68,10 +70,33 @@ func (c *Client) Ask(q call.Client, timeout time.Duration, done world.Answer) {
 		note(result, err)
 		c.noteUnguarded(q, result)
 		if err != nil && (err.Code == model.Unavailable || err.Code == model.DeadlineExceeded) && c.Node == at.Index {
-			c.Node = c.other()
+			c.leaveNode()
 		}
 		done(result, err)
 	})
+}
+
+// passOver is how long the Go client avoids a node that has failed it.
+const passOver = 3 * time.Second
+
+// leaveNode chooses another node after a failure. During faults any will do, which reaches more states. Afterwards
+// the checks have deadlines, so it avoids those that have just failed, as the Go client does.
+func (c *Client) leaveNode() {
+	now, nodes := c.run.World.Loop.Now, len(c.run.World.Nodes)
+	if c.avoidedUntil == nil {
+		c.avoidedUntil = map[int]time.Duration{}
+	}
+	c.avoidedUntil[c.Node] = now + passOver
+	c.Node = c.other()
+	if !c.run.healed {
+		return
+	}
+	for i := range nodes {
+		if next := (c.Node + i) % nodes; c.avoidedUntil[next] <= now {
+			c.Node = next
+			return
+		}
+	}
 }
 
 // other is a node that this client does not talk to, if there is one.

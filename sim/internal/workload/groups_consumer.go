@@ -30,7 +30,7 @@ type heartbeatLoop struct {
 	revokeDone   time.Duration     // when its handlers will have ended
 	lastSent     time.Duration
 	lastAccepted time.Duration // when it sent its last successful heartbeat; 0: none since it joined
-	// abandoned is the sender of its last heartbeat that timed out at a paused node.
+	// abandoned is the sender of its last heartbeat that timed out.
 	abandoned call.GroupMemberRef
 }
 
@@ -89,10 +89,9 @@ func (l *heartbeatLoop) send() {
 	}
 	q := l.request()
 	l.lastSent = now
-	node := l.run.World.Nodes[l.Node]
 	done := func(result call.ClientResult, err *model.Error) {
 		if err != nil {
-			if err.Code == model.DeadlineExceeded && node.Paused {
+			if err.Code == model.DeadlineExceeded {
 				l.abandoned = q.GroupMemberRef
 			}
 			l.fail(err)
@@ -200,8 +199,8 @@ func (l *heartbeatLoop) checkRemoval(err *model.Error) {
 	if l.lastAccepted == 0 || wasSilent || wasSlow || mayBeReplaced {
 		return
 	}
-	// A node that resumes forwards a heartbeat whose cancellation it has not got. If that is a join, or looks like the
-	// retry after a lost response, it can raise the member's epoch, as in Kafka.
+	// A slow node can forward a heartbeat after its timeout. If that is a join, or looks like the retry after a lost
+	// response, it can raise the member's epoch, as in Kafka.
 	hasAbandoned := l.abandoned.Member == l.ref.Member && l.abandoned.Generation < l.ref.Generation
 	l.abandoned = call.GroupMemberRef{}
 	if !w.Excused(world.HeartbeatArrivesLate, hasAbandoned && kafka.GroupCode(err) == kafka.FencedMemberEpoch) {

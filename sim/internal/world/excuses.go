@@ -42,7 +42,7 @@ var (
 		"reference/storage.md", "If other replicas are down too, the publish ends with `UNKNOWN_OUTCOME`"}
 	PageStaysLost = Excuse{"compaction goes on: a recovery without the store has left a lost page",
 		"reference/storage.md", "It cannot if an indexed object is missing"}
-	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out at a paused node",
+	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out",
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
 
 	// Excuses lists them all.

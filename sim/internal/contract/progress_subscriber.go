@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -145,12 +146,22 @@ func (s *subscriber) receive(messages []*streamMessage) {
 		s.nacks = append(s.nacks, messages...)
 		for _, m := range messages {
 			s.member.Drop(m.truth)
+			isLastAttempt := m.truth.Attempt == int(s.run.plan.settings.MaxAttempts)
+			if s.run.parent.Excused(world.HungClientNacks, isLastAttempt && s.hasHungCall()) {
+				m.truth.IsExcused = true
+			}
 		}
 	default:
 		s.queued = append(s.queued, messages...)
 	}
 	s.receipts = append(s.receipts, messages...)
 	s.step()
+}
+
+// hasHungCall reports whether the broker has stopped waiting to learn whether the client is stopping.
+func (s *subscriber) hasHungCall() bool {
+	hungAfter := cmp.Or(s.run.plan.settings.StuckAfter, model.DefaultStuckAfter)
+	return slices.ContainsFunc(s.running, func(m *streamMessage) bool { return s.run.Loop.Now-m.receivedAt >= hungAfter })
 }
 
 func (s *subscriber) step() {

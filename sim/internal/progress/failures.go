@@ -116,7 +116,7 @@ func (m *Monitor) DeadLetter(msg *Message, cause string) {
 		m.cfg.Violate(OutageContained, "the breaker has dead-lettered %v, for which no message waits", msg)
 	case last.outage != 0:
 		m.chargeOutage(msg)
-	case msg.IsBad:
+	case msg.IsBad, msg.IsExcused:
 	case cause == "nacked" && msg.failures == 0:
 		m.cfg.Violate(GoodSurvives, "%v was dead-lettered as nacked, but no call of it has failed", msg)
 	case cause == "nacked" && !m.hasOtherTrouble && len(m.members) > 1 && !m.isOrdered():

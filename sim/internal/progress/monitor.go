@@ -104,6 +104,8 @@ type Message struct {
 	IsBad bool
 	// Attempt is that of its latest delivery to a foreign member. Those also use attempts without a call.
 	Attempt int
+	// IsExcused says that it may be dead-lettered although it is good.
+	IsExcused bool
 
 	order           *order // nil: it needs none
 	publishedAt     time.Duration

@@ -44,12 +44,14 @@ var (
 		"reference/storage.md", "It cannot if an indexed object is missing"}
 	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out",
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
+	HungClientNacks = Excuse{"a good message is not dead-lettered: a stopping Pub/Sub client with a hung call nacks it",
+		"guides/dead-letters.md", "A message uses one attempt when the member nacks it"}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
 		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish,
-		PageStaysLost, HeartbeatArrivesLate}
+		PageStaysLost, HeartbeatArrivesLate, HungClientNacks}
 )
 
 // Excused returns applies, and records the excuse if that is true.

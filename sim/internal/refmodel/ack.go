@@ -71,17 +71,22 @@ func (s *step) progressed(d *sub, name model.MemberID) *member {
 }
 
 // ackPart is a set of an ack's partitions that are decided at one moment. As the API says, "Each partition succeeds or
-// fails separately": an undelivered offset can be refused before a leave or a seek that fences the other partitions.
+// fails separately": a leave or a seek can come between the partitions, and fence only the later ones.
 type ackPart uint8
 
 const (
 	validPartitions ackPart = iota
 	invalidPartitions
+	fencedPartitions
 )
 
 func ackPartOf(err *model.Error) ackPart {
-	if err != nil && err.Code == model.InvalidArgument {
+	switch {
+	case err == nil:
+	case err.Code == model.InvalidArgument:
 		return invalidPartitions
+	case err.Reason == model.ReasonFenced:
+		return fencedPartitions
 	}
 	return validPartitions
 }

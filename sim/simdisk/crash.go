@@ -91,7 +91,7 @@ func (n *node) synced() []byte {
 			data = append(data, make([]byte, grow)...)
 		}
 		data = data[:u.size]
-		copy(data[u.off:], u.old)
+		copy(data[min(u.off, u.size):], u.old) // a write can begin beyond the end
 	}
 	return data
 }

@@ -23,3 +23,15 @@ func TestBadSectorEndsWithItsContent(t *testing.T) {
 	}
 	put(t, h, "text", 0)
 }
+
+func TestCrashUndoesAWriteBeyondTheEnd(t *testing.T) {
+	d := New()
+	h, err := d.FS().Create("f")
+	must(t, err)
+	must(t, d.FS().SyncDir("."))
+	put(t, h, "text", 1000)
+	d.Crash(CrashMode{Keep: KeepNone}, nil)
+	if files := d.Files(); len(files) != 1 || files[0].Size != 0 {
+		t.Errorf("after the crash, the disk has %v", files)
+	}
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // heartbeatLoop keeps the membership of a process with group.protocol=consumer. Like Kafka's clients, it sends only
@@ -30,8 +29,7 @@ type heartbeatLoop struct {
 	revokeDone   time.Duration     // when its handlers will have ended
 	lastSent     time.Duration
 	lastAccepted time.Duration // when it sent its last successful heartbeat; 0: none since it joined
-	// abandoned is the sender of its last heartbeat that timed out.
-	abandoned call.GroupMemberRef
+	late         lateHeartbeat
 }
 
 func (m *groupMember) startHeartbeats() {
@@ -91,9 +89,7 @@ func (l *heartbeatLoop) send() {
 	l.lastSent = now
 	done := func(result call.ClientResult, err *model.Error) {
 		if err != nil {
-			if err.Code == model.DeadlineExceeded {
-				l.abandoned = q.GroupMemberRef
-			}
+			l.late.noteFailure(q, err)
 			l.fail(err)
 			return
 		}
@@ -199,11 +195,7 @@ func (l *heartbeatLoop) checkRemoval(err *model.Error) {
 	if l.lastAccepted == 0 || wasSilent || wasSlow || mayBeReplaced {
 		return
 	}
-	// A slow node can forward a heartbeat after its timeout. If that is a join, or looks like the retry after a lost
-	// response, it can raise the member's epoch, as in Kafka.
-	hasAbandoned := l.abandoned.Member == l.ref.Member && l.abandoned.Generation < l.ref.Generation
-	l.abandoned = call.GroupMemberRef{}
-	if !w.Excused(world.HeartbeatArrivesLate, hasAbandoned && kafka.GroupCode(err) == kafka.FencedMemberEpoch) {
+	if !l.late.excuses(w, l.ref, err) {
 		w.Violate(groupKeepsMember, "%s got %v only %v after a successful heartbeat", l.ref.Member, err,
 			w.Loop.Now-l.lastAccepted)
 	}

@@ -23,6 +23,7 @@ type shareMember struct {
 
 	joined       time.Duration // when its first heartbeat since its last join succeeded
 	lastAccepted time.Duration // when it sent its last successful heartbeat; 0: none since it joined
+	late         lateHeartbeat
 }
 
 func (g *shareLoad) startMember(slot, life int) {
@@ -46,6 +47,7 @@ func (m *shareMember) heartbeat() {
 			m.accept(result.(*call.ConsumerAssignment), sent)
 			pause = shareSession / 4
 		} else {
+			m.late.noteFailure(q, err)
 			m.fail(err)
 		}
 		m.later(m.rand.About(pause), m.heartbeat)
@@ -77,7 +79,7 @@ func (m *shareMember) fail(err *model.Error) {
 	case kafka.CoordinatorNotAvailable:
 	case kafka.UnknownMemberID, kafka.FencedMemberEpoch:
 		m.run.probe("share member evicted")
-		if m.isMemberSince(w.Loop.Now) {
+		if m.isMemberSince(w.Loop.Now) && !m.late.excuses(w, m.ref, err) {
 			w.Violate(shareMembership, "%s got %v only %v after a successful heartbeat", m.ref.Member, err,
 				w.Loop.Now-m.lastAccepted)
 		}

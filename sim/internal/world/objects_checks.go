@@ -195,15 +195,17 @@ func (b *Objects) checkDeletion(key string) {
 }
 
 func (b *Objects) checkCache(n *Node) {
-	const largestDownload = 256 << 10 // which is admitted even if the cache is smaller
 	limit := b.w.Opts.Limits.ObjectCacheBytes
 	if !n.Up || limit == 0 {
 		return
 	}
 	used := n.Host.Shard().Tier().CacheBytes
-	if used > max(limit, largestDownload) {
-		b.w.Violate("memory within bounds", "%s caches %d bytes of objects; its limit is %d", n.ID, used, limit)
-	} else if used > limit*3/4 {
+	if used > limit {
+		// One download is admitted even if the cache is smaller, because a batch is never split.
+		// The audit fails if the cache holds anything else.
+		n.audit()
+	}
+	if used > limit*3/4 {
 		b.w.Probe(probeCacheFull)
 	}
 }

@@ -333,10 +333,18 @@ func (d *sharedDelivery) awaitsWorkingMember(now model.Mono, c *competing) bool 
 	return other.ackedAt > c.outcomes.firstFailedAt && isWithin(other.ackedAt, now, returnTime)
 }
 
-// mayStopNext reports whether a member is a busy stream that has been suspected, and has shown nothing since.
+// mayStopNext reports whether a member is a busy stream that is suspected with others, and has shown nothing since.
 func (d *sharedDelivery) mayStopNext(now model.Mono, c *competing, held memberBacklog) bool {
 	isBusyStream := c.client != nil && held.leased > 0 && now.Sub(held.since) < d.hungAfter()
-	return isBusyStream && !c.outcomes.mayBeStopping() && c.outcomes.isOnProbation(now)
+	if !isBusyStream {
+		return false
+	}
+	if c.outcomes.mayBeStopping() {
+		// It gets retries if all others have nacked too, although most of them may indeed be stopping.
+		stopping, _ := d.countStopping(now)
+		return stopping >= minStopping
+	}
+	return c.outcomes.isOnProbation(now)
 }
 
 // hasRunningMember reports whether a member waits for retries that is less likely to be stopping than one that has

@@ -324,6 +324,25 @@ func TestALastAttemptAvoidsABusyStreamThatMayStopNext(t *testing.T) {
 	b.wantGave(remaining.take(retry+1), got{retry, minStopping + 1})
 }
 
+func TestALastAttemptWaitsForAnIdleStreamWhenAllMayBeStopping(t *testing.T) {
+	b := newStream(t, model.SubscriptionSettings{MaxAttempts: minStopping + 1}).bench
+	busy := []*testStream{{bench: b, member: "a"}, {bench: b, member: "b"}, {bench: b, member: "c"}}
+	running := busy[0].take(1)
+	busy[1].take(2)
+	busy[2].take(3)
+	const retry = minStopping
+	for _, s := range busy {
+		b.giveBack("anyone", s.take(retry+1), 0, retry)
+	}
+	b.keepAlive(2 * nackTime)
+	for _, s := range busy {
+		b.wantGave(s.take(retry + 1))
+	}
+
+	b.ackNamed(running, 0)
+	b.wantGave(busy[0].take(retry+1), got{retry, minStopping + 1})
+}
+
 func TestARetryGoesToAnIdleMemberWhileStreamsMayBeStopping(t *testing.T) {
 	b := newStream(t, model.SubscriptionSettings{}).bench
 	var busy []*testStream

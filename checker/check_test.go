@@ -416,6 +416,19 @@ func TestNobodyKnowsWhatTheFilterLeftOut(t *testing.T) {
 	}
 }
 
+// The response that reports a skip can be lost.
+func TestAReportedLogStartExplainsAJumpWithoutAFinalLog(t *testing.T) {
+	for start, isSkipped := range map[model.Offset]bool{5: true, 6: false} {
+		b := filled()
+		b.pull(span{1000, 1001}, "m1", 1, 0, 4)
+		b.pull(span{1020, 1021}, "m1", 1, 6, 8)
+		b.op(span{1030, 1040}, Op{DescribeTopic: &DescribeTopic{Topic: "t", Partitions: []TopicState{{0, 10, start}}}})
+		if v, _ := Check(&b.h, Final{}).Get(SkippedMessage); (v.Result == Failed) != isSkipped {
+			t.Errorf("log start %d: %+v", start, v)
+		}
+	}
+}
+
 func TestUndecidedIsNoPass(t *testing.T) {
 	b := filled().drained()
 	b.final.Logs = nil

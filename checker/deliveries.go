@@ -79,9 +79,7 @@ func (j *judge) judgeDelivery(s *sub, sp *subPart, e *epoch) {
 		return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.by, b.by))
 	})
 	d := newDelivery(e, pulls, moves)
-	if sp.log.final != nil {
-		d.start = sp.log.final.LogStart
-	}
+	d.start = sp.log.lastStart()
 	for _, ev := range pulls {
 		j.judgeRun(s, sp, d, ev)
 	}

@@ -57,6 +57,18 @@ func (j *judge) beginnings(i int32, op *Op) {
 	}
 }
 
+// lastStart returns the final log start or, without a final log, the highest one that a response has reported.
+func (p *part) lastStart() model.Offset {
+	if p.final != nil {
+		return p.final.LogStart
+	}
+	start := model.Offset(0)
+	for _, b := range p.begun {
+		start = max(start, b.start)
+	}
+	return start
+}
+
 // judgeStarts: what an answer called gone is not there later. A consumer that is told
 // so passes over it.
 func (j *judge) judgeStarts(p *part) {

@@ -27,7 +27,7 @@ func (r *Runner) liveness() string {
 		return stuck
 	}
 	// A run either times a failover on the drained cluster, or drains it without the minority.
-	timesFailover := r.World.Opts.Load.Brief == 0
+	timesFailover := r.World.Opts.Load.Brief == 0 && !r.throttlesLeases()
 	if !timesFailover {
 		r.failMinority()
 	}
@@ -64,6 +64,13 @@ func (r *Runner) liveness() string {
 	}
 	contract.Run(r.World)
 	return r.inOrder(r.restoreDrill, r.loseObjectsOnDisk)
+}
+
+// throttlesLeases reports whether a coordinator has so little room for proposals that steady acks can keep out the
+// larger entry of a pull. Such a run says nothing about the time of a failover.
+func (r *Runner) throttlesLeases() bool {
+	limit := r.World.Opts.Limits.UncommittedBytes
+	return limit > 0 && limit < 1<<10
 }
 
 func (r *Runner) checkLosses() string {

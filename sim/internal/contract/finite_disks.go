@@ -50,6 +50,12 @@ func (c *cluster) finiteDisks() {
 	c.disrupt()
 	c.wait(time.Second) // a replay of the journal fills the disk again
 	c.makeRoom()
+	// A restart forgets that a disk was low, so the alert alone can be off before any space has been freed.
+	for _, n := range c.Nodes {
+		c.eventually(string(n.ID)+" has space", func() bool {
+			return n.Harm.Capacity == 0 || n.Disk.Used()+c.options.Limits.FreeHigh <= n.Harm.Capacity
+		})
+	}
 	c.eventually("no disk is low", func() bool { return !reports.Firing(c.Nodes...)[reports.DiskLow] })
 	c.resolves(c.Diverging)
 	c.wait(time.Second)

@@ -46,6 +46,9 @@ type scheduledMessage struct {
 	acknowledged model.Wall // in true time
 	distant      bool
 	replaceable  bool // compaction may remove it after its release
+	// mayBeDueLater says that the response with its due time was lost, and that a node whose clock is ahead may have
+	// taken the requested time for one in the past.
+	mayBeDueLater bool
 
 	cancelRequested bool
 	canceled        bool // a response said so
@@ -119,6 +122,7 @@ func (l *scheduleLoad) acknowledge(models []*scheduledMessage, result *call.Sche
 		if !result.Duplicate {
 			m.due = result.Times[i]
 		}
+		m.mayBeDueLater = result.Duplicate && l.run.World.HadWrongClock()
 		if l.byID[m.id] != nil {
 			l.run.World.Violate(scheduledKept, "two messages have the ID %s", m.id)
 		}
@@ -339,7 +343,8 @@ func (l *scheduleLoad) checkRelease(m, previous *scheduledMessage, offset model.
 	case m.due == 0 || w.LacksGoodClocks():
 	case at+clockError(w) < m.due:
 		w.Violate(scheduledOnTime, "%s was appended %v early", m.id, time.Duration(m.due-at))
-	case previous != nil && m.due < previous.due && m.acknowledged+clockError(w) < previous.due:
+	case previous == nil || m.mayBeDueLater:
+	case m.due < previous.due && m.acknowledged+clockError(w) < previous.due:
 		w.Violate(scheduledOnTime, "%s was released after %s, which was due later", m.id, previous.id)
 	}
 }

@@ -62,12 +62,16 @@ type copying struct {
 	retryAt model.Mono
 	waiting bool   // for the journal or for the final sync
 	sync    uint64 // the final sync under way; 0: none
+	rolled  bool   // a roll at the copy's end precedes that sync
 
 	backlogEnd model.Offset // the first snapshot's end; see limitsCopy
 	movedBytes uint64       // copied below it
 
 	local [][]byte // the batches of a survivor's own snapshot; see recovery.go
 }
+
+// endsAtRoll reports whether the snapshot's active segment is empty, so that no copied batch closes the one before.
+func (c *copying) endsAtRoll() bool { return slices.Contains(c.rolls, c.at) }
 
 // mayInstall says whether a snapshot's message may be stepped now; otherwise it
 // starts, or redirects, the copy of what it names.
@@ -191,7 +195,8 @@ func (cp *copier) copyMore(m *member) {
 		return
 	}
 	if c.at >= c.end {
-		if slices.Contains(c.rolls, c.at) { // the active segment is empty, so no copied batch has closed the one before
+		c.rolled = c.endsAtRoll()
+		if c.rolled {
 			cp.emit(SegmentRoll{m.id, c.at})
 		}
 		c.waiting = true
@@ -273,7 +278,8 @@ func (cp *copier) segmentDone(ev SegmentDone) {
 	}
 	c := m.copying
 	c.waiting, c.sync = false, 0
-	if ev.Err != nil || c.at < c.end { // the target may have moved on meanwhile
+	hasMovedOn := c.at < c.end || (c.endsAtRoll() && !c.rolled) // a newer snapshot has arrived meanwhile
+	if ev.Err != nil || hasMovedOn {
 		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}

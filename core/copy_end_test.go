@@ -64,6 +64,30 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 	}
 }
 
+func TestCopyClosesASegmentThatANewerSnapshotAdds(t *testing.T) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	r.publish("n1", "orders", "m")
+	s := r.nodes["n1"].s
+	m := s.byGroup[firstPartition]
+	c := &copying{from: "n2", at: 1, end: 1, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
+		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
+	m.copying = c
+	s.copier.copyMore(m)
+
+	c.rolls = append(c.rolls, c.end) // from a snapshot that arrives during the final sync
+	s.copier.segmentDone(SegmentDone{ID: c.sync})
+	if m.copying == nil {
+		t.Fatal("the snapshot was installed without its last roll")
+	}
+	s.effects = nil
+	s.copier.copyMore(m)
+	if len(s.effects) == 0 || s.effects[0] != Effect(SegmentRoll{firstPartition, c.end}) {
+		t.Fatalf("effects: %v", s.effects)
+	}
+}
+
 // Without the roll, the replica could delete the closed segment only together with the next one.
 func TestCopyClosesTheSegmentBeforeAnEmptyOne(t *testing.T) {
 	r := newLapsing(t, Limits{SegmentAge: time.Second})

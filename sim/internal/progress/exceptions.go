@@ -90,8 +90,13 @@ func (s *failureStreak) fail(now, succeededAt time.Duration, msg *Message) {
 	s.resumedAt = 0
 }
 
-func (s *failureStreak) succeed(msg *Message) {
-	if msg.receivedAt >= s.firstReceivedAt {
+func (s *failureStreak) succeed(msg *Message, healthyFrom time.Duration) {
+	switch {
+	case msg.receivedAt < s.firstReceivedAt:
+	case msg.receivedAt < healthyFrom:
+		// A new leader counts failures only from the member's first pull on, so this job may be older than all of those.
+		s.counted = 0
+	default:
 		*s = failureStreak{}
 	}
 }

@@ -182,7 +182,7 @@ func (c *Call) End(outcome Outcome) {
 		switch outcome {
 		case Succeeded:
 			msg.isHandled = true
-			w.streak.succeed(msg)
+			w.streak.succeed(msg, m.healthyFrom)
 			w.succeededAt = now
 			if msg.failures > 0 {
 				w.retrySucceededAt = now

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -49,6 +50,19 @@ func TestRepeatedPullReturnsAllRecordedMessagesOrAnError(t *testing.T) {
 	r.failReads(0, model.Errorf(model.Unavailable, "no leader"))
 	answer[*call.Grant](r, 1, recorded, nil)
 	r.pull(call.Pull{PullSequence: 1}).expect("temporarily unreadable")
+}
+
+func TestRepeatedPullHasNoMessageTwiceWhereCompactionEndsInABatch(t *testing.T) {
+	r := newRig(t, 2)
+	r.publish(0, 3)
+	chunk := slices.Concat(r.logs[0][0], stored(2, 1, 10, batch.Options{}))
+	answer[*call.Read](r, 1, &call.ReadResult{Run: chunk, Next: 3, HighWatermark: 5}, nil)
+	answer[*call.Grant](r, 1, &call.Granted{Replay: true, Ranges: []call.Range{{From: 1, To: 5}}}, nil)
+	p := r.pull(call.Pull{PullSequence: 1})
+	p.expect("0:[1,5)")
+	if got := p.result.Ranges[0].Batches; len(got) != 2 || got[1].Base() != 2 || got[1].Next() != 5 {
+		t.Errorf("the range has %d batches, want the two of the log", len(got))
+	}
 }
 
 func TestEmptyPullIsRecordedOnlyWithASequence(t *testing.T) {

@@ -344,7 +344,9 @@ func (r *round) takeUpTo(s *scan, views []batch.View, to model.Offset) bool {
 	views = Overlapping(views, part.From, part.To)
 	if n := s.lastRange - 1; r.granted.Replay && n >= 0 && r.ranges[n].To == part.From {
 		// A recorded range must be delivered in one piece, however many reads it takes.
-		r.ranges[n].To, r.ranges[n].Batches = part.To, slices.Concat(r.ranges[n].Batches, views)
+		// If compaction has ended inside a batch, the log's whole batch replaces the parts read from a chunk.
+		earlier := Overlapping(r.ranges[n].Batches, r.ranges[n].From, views[0].Base())
+		r.ranges[n].To, r.ranges[n].Batches = part.To, slices.Concat(earlier, views)
 	} else {
 		r.ranges = append(r.ranges, call.PulledRange{Range: part, Batches: views})
 		s.lastRange = len(r.ranges)

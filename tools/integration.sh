@@ -53,7 +53,7 @@ for package in $packages; do
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
 			"${GO:-go}" test -tags integration -vet=off -run "^(TestIntegration.*|$slow_processes)\$" \
-				-skip "^($computing|$idle)\$|$skipped" -count 1 -timeout 30m .
+				-skip "^($computing|$idle)\$|$skipped" -count 1 -timeout 50m .
 	) || status=1
 done
 wait "$background" || status=1

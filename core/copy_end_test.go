@@ -7,8 +7,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
+
+// newCopyingReplica returns a replica that has copied the messages of a snapshot up to at, and needs those up to end.
+func newCopyingReplica(t *testing.T, at, end model.Offset) (*Shard, *member) {
+	r := newRig(t, 3, Limits{})
+	r.startAll()
+	r.createTopic("orders", 1, 3)
+	r.publish("n1", "orders", "m")
+	s := r.nodes["n1"].s
+	m := s.byGroup[firstPartition]
+	m.copying = &copying{from: "n2", at: at, end: end, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
+		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
+	return s, m
+}
 
 // A request whose response is lost would otherwise keep the whole replica in memory.
 func TestEndedCopyForgetsItsRequest(t *testing.T) {
@@ -21,14 +35,7 @@ func TestEndedCopyForgetsItsRequest(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 3, Limits{})
-			r.startAll()
-			r.createTopic("orders", 1, 3)
-			r.publish("n1", "orders", "m")
-			s := r.nodes["n1"].s
-			m := s.byGroup[firstPartition]
-			m.copying = &copying{from: "n2", end: 10, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
-				Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
+			s, m := newCopyingReplica(t, 0, 10)
 			if s.copier.copyMore(m); len(s.copier.asks) != 1 {
 				t.Fatalf("the copy made %d requests, want 1", len(s.copier.asks))
 			}
@@ -65,15 +72,8 @@ func TestDuplicateCopyRequestEndsWithItsSender(t *testing.T) {
 }
 
 func TestCopyClosesASegmentThatANewerSnapshotAdds(t *testing.T) {
-	r := newRig(t, 3, Limits{})
-	r.startAll()
-	r.createTopic("orders", 1, 3)
-	r.publish("n1", "orders", "m")
-	s := r.nodes["n1"].s
-	m := s.byGroup[firstPartition]
-	c := &copying{from: "n2", at: 1, end: 1, msg: &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(1)),
-		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(m.r.Applied() + 10)}}}}
-	m.copying = c
+	s, m := newCopyingReplica(t, 1, 1)
+	c := m.copying
 	s.copier.copyMore(m)
 
 	c.rolls = append(c.rolls, c.end) // from a snapshot that arrives during the final sync

@@ -340,7 +340,7 @@ func (d *sharedDelivery) mayStopNext(now model.Mono, c *competing, held memberBa
 		return false
 	}
 	if c.outcomes.mayBeStopping() {
-		// It gets retries if all others have nacked too, although most of them may indeed be stopping.
+		// Nacks alone do not show that it is stopping: bad messages cause them too. Nacks from many members at once do.
 		stopping, _ := d.countStopping(now)
 		return stopping >= minStopping
 	}

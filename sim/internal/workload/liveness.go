@@ -70,7 +70,7 @@ func (r *Runner) liveness() string {
 // larger entry of a pull. Such a run says nothing about the time of a failover.
 func (r *Runner) throttlesLeases() bool {
 	limit := r.World.Opts.Limits.UncommittedBytes
-	return limit > 0 && limit < 1<<10
+	return r.World.Excused(world.LeasesAreThrottled, limit > 0 && limit < 1<<10)
 }
 
 func (r *Runner) checkLosses() string {

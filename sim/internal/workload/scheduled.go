@@ -343,9 +343,11 @@ func (l *scheduleLoad) checkRelease(m, previous *scheduledMessage, offset model.
 	case m.due == 0 || w.LacksGoodClocks():
 	case at+clockError(w) < m.due:
 		w.Violate(scheduledOnTime, "%s was appended %v early", m.id, time.Duration(m.due-at))
-	case previous == nil || m.mayBeDueLater:
+	case previous == nil:
 	case m.due < previous.due && m.acknowledged+clockError(w) < previous.due:
-		w.Violate(scheduledOnTime, "%s was released after %s, which was due later", m.id, previous.id)
+		if !w.Excused(world.PastTimeMeansNow, m.mayBeDueLater) {
+			w.Violate(scheduledOnTime, "%s was released after %s, which was due later", m.id, previous.id)
+		}
 	}
 }
 

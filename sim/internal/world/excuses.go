@@ -46,12 +46,16 @@ var (
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
 	HungClientNacks = Excuse{"a good message is not dead-lettered: a stopping Pub/Sub client with a hung call nacks it",
 		"guides/dead-letters.md", "A message uses one attempt when the member nacks it"}
+	LeasesAreThrottled = Excuse{"failover time: the limit on uncommitted data is below 1 KiB", "reference/errors.md",
+		"A queue limit, memory limit or [quota](../operations/permissions.md#quotas) was reached"}
+	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/scheduled.md",
+		"A time in the past means now."}
 
 	// Excuses lists them all.
 	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
 		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish,
-		PageStaysLost, HeartbeatArrivesLate, HungClientNacks}
+		PageStaysLost, HeartbeatArrivesLate, HungClientNacks, LeasesAreThrottled, PastTimeMeansNow}
 )
 
 // Excused returns applies, and records the excuse if that is true.

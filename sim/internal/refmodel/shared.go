@@ -86,7 +86,7 @@ func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time
 	mayYield := certainly && len(d.members) > 1
 	mayYieldRetries := mayYield && m.nacked == failingAfter
 	// After a nack or a failover, last attempts may wait for a member that has shown that it works.
-	mayYieldLast := (mayYield && d.hadNack) || (certainly && (d.inherited != 0 || m.nacked == failingAfter))
+	mayYieldLast := (mayYield && d.doubtsMembers) || (certainly && (d.inherited != 0 || m.nacked == failingAfter))
 	yields := func(x *message) bool {
 		isLast := x.attempts+1 == d.settings.MaxAttempts
 		return x.attempts > 0 && (mayYieldRetries || (mayYieldLast && isLast))
@@ -232,7 +232,7 @@ func (s *step) nackShared(d *sub, q *call.Nack, named positions) []any {
 		holder := d.partitions[named.partition].messages[offsets[i]].holder
 		if m := find(d.members, func(m *member) bool { return m.session == holder }); m != nil {
 			m.nacked = min(m.nacked+1, failingAfter)
-			d.hadNack = true
+			d.doubtsMembers = true
 		}
 		s.failAttempt(d, named.partition, offsets[i], nackFailure(q), true, q.Delay)
 	}

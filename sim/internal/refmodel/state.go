@@ -80,7 +80,8 @@ type sub struct {
 	sessions int    // the number of the latest one
 	delivery uint64 // the latest delivery ID
 	unknown  bool   // the state of its messages is
-	hadNack  bool   // in shared mode
+	// doubtsMembers says that a shared subscription's coordinator has seen a nack, or has inherited a failed message.
+	doubtsMembers bool
 
 	uneven     time.Duration // shares have been uneven or incomplete since this time at the earliest; else never
 	reassigned time.Duration // the members or coordinator last changed by then

@@ -1,8 +1,12 @@
 // Package prefetch decides how many messages a consumer holds ahead of its handlers.
 //
 // A message in a buffer is out of every other member's reach, so the amount is a time and not a count: each handler
-// may have Target of work waiting, by the measured time per successful message. Until the first success,
+// may have Target of work waiting, by the measured time per message. Until the first call has ended,
 // nothing waits. web/client has the same rules, and also bounds the growth, because its clock is coarse.
+//
+// Failures are often instant, and say little about the next job. If they counted in full, each member in turn would
+// take the whole backlog after an outage. If they did not count, each message of a run of bad ones would cost a round
+// trip. A failure therefore makes room for at most one message, and only for a short time.
 //
 // The caller must call Begin and End around each handler call, and Refresh before it acts on Capacity.
 package prefetch
@@ -26,6 +30,10 @@ const (
 	// Calls that are faster than refreshInterval refresh the estimate only that often, once there are quickCalls.
 	refreshInterval = time.Millisecond
 	quickCalls      = 64
+
+	// A failure adds capacity for failureWindow, and at most maxRecentFailures do so together.
+	failureWindow     = time.Second
+	maxRecentFailures = 64
 )
 
 // sample is a sum of finished calls.
@@ -40,6 +48,7 @@ type Estimator struct {
 	handlers int
 	batch    int          // the most messages of a call
 	running  []model.Mono // when the calls in progress began, ascending
+	failedAt []model.Mono // when the recent failures happened, the oldest first
 
 	// A sample ends when the handlers have been busy for half of Target. Idle time therefore forgets nothing.
 	previous, current sample
@@ -97,9 +106,14 @@ func (e *Estimator) Continue(now, began model.Mono) {
 	e.refreshIfStale(now)
 }
 
-// Fail takes a failed message out of the measured rate. Failures are often instant. After an outage, each member in
-// turn would otherwise take the whole backlog, and keep it from the others until it finds that the jobs are slow.
-func (e *Estimator) Fail() { e.current.failed++ }
+// Fail notes that a message has failed.
+func (e *Estimator) Fail(now model.Mono) {
+	e.current.failed++
+	if len(e.failedAt) == maxRecentFailures {
+		e.failedAt = e.failedAt[1:]
+	}
+	e.failedAt = append(e.failedAt, now)
+}
 
 func (e *Estimator) record(took time.Duration, messages int) {
 	e.current.calls++
@@ -121,12 +135,18 @@ func (e *Estimator) refreshIfStale(now model.Mono) {
 func (e *Estimator) Refresh(now model.Mono) {
 	e.refreshedAt = now
 	calls := e.previous.calls + e.current.calls
-	messages := e.previous.messages + e.current.messages
-	succeeded := max(0, messages-e.previous.failed-e.current.failed)
 	busy := max(e.previous.busy+e.current.busy, 1)
 	e.usualCall = busy / time.Duration(max(calls, 1))
 	e.isQuick = calls >= quickCalls && e.usualCall < refreshInterval
-	e.perHandler = float64(succeeded) * float64(Target) / float64(busy)
+
+	for len(e.failedAt) > 0 && now.Sub(e.failedAt[0]) >= failureWindow {
+		e.failedAt = e.failedAt[1:]
+	}
+	messages := e.previous.messages + e.current.messages
+	failed := min(e.previous.failed+e.current.failed, messages)
+	perTarget := func(n int) float64 { return float64(n) * float64(Target) / float64(busy) }
+	forFailures := min(perTarget(failed), float64(len(e.failedAt))/float64(e.handlers))
+	e.perHandler = perTarget(messages-failed) + forFailures
 
 	// A call that has outlasted the usual time by Target may take any time, so nothing waits for its handler.
 	usualStart := now.Add(-e.usualCall)

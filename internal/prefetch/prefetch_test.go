@@ -36,15 +36,33 @@ func TestCapacityIsTwoSecondsOfWork(t *testing.T) {
 	}
 }
 
-func TestInstantFailuresAddNoCapacity(t *testing.T) {
-	e := New(1, 1)
-	for range 100 {
-		e.Fail()
+// fail is run for calls that fail.
+func fail(e *Estimator, now model.Mono, calls int, each time.Duration) model.Mono {
+	for range calls {
+		now = run(e, now, 1, each)
+		e.Fail(now)
 	}
-	now := run(e, 1, 100, time.Microsecond)
+	e.Refresh(now)
+	return now
+}
+
+func TestInstantFailuresAddCapacityForASecond(t *testing.T) {
+	for failures, want := range map[int]int{1: 2, 10: 11, 1000: 1 + maxRecentFailures} {
+		e := New(1, 1)
+		now := fail(e, 1, failures, time.Microsecond)
+		wantCapacity(t, e, want)
+		now = now.Add(time.Second)
+		e.Refresh(now)
+		wantCapacity(t, e, 1)
+		run(e, now, 1, time.Second/2)
+		wantCapacity(t, e, 4)
+	}
+}
+
+func TestSlowFailuresAddNoMoreCapacityThanSuccesses(t *testing.T) {
+	e := New(1, 1)
+	fail(e, 1, 1, 45*time.Second)
 	wantCapacity(t, e, 1)
-	run(e, now, 1, time.Second/2)
-	wantCapacity(t, e, 4)
 }
 
 func TestCapacityFollowsASlowdown(t *testing.T) {

@@ -239,7 +239,7 @@ export class Member {
 
   nack(lease: Lease, options: NackOptions): void {
     if (!this.leases.holds(lease)) return;
-    this.#waiting.noteNack();
+    this.#waiting.noteNack(now());
     this.#nacks.push({ ...options, lease, released: this.leases.releaseFrom(lease), unstarted: false });
     if (this.leases.ordering === "key") this.#nackedDuringPull.set(lease.group, lease);
     this.changed.notify();

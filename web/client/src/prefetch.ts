@@ -7,6 +7,10 @@ export const targetMs = 2000;
 export const maxWaitMs = 2 * targetMs;
 /** Bounds the prefetch to this many times the measured messages. One quick call says little. */
 const growth = 256;
+/** Failures are often instant, so each makes room for at most one message, and only for this long. */
+const failureWindowMs = 1000;
+/** How many failures make room together. */
+const maxRecentFailures = 64;
 
 /** A sum of finished calls. */
 interface Sample {
@@ -57,6 +61,8 @@ export class Estimator<Call extends RunningCall = RunningCall> {
   // A sample ends when the handlers have been busy for half of `targetMs`. Idle time therefore forgets nothing.
   #previous: Sample = emptySample();
   #current: Sample = emptySample();
+  /** When the latest failures happened, the oldest first. */
+  readonly #failedAt: number[] = [];
 
   constructor(handlers: number, batchSize: number) {
     this.handlers = handlers;
@@ -87,17 +93,22 @@ export class Estimator<Call extends RunningCall = RunningCall> {
     this.#current = emptySample();
   }
 
-  /** Takes a failed message out of the measured rate, because failures are often instant. */
-  fail(): void {
+  /** Notes that a message has failed. */
+  fail(time: number): void {
     this.#current.failed++;
+    if (this.#failedAt.length === maxRecentFailures) this.#failedAt.shift();
+    this.#failedAt.push(time);
   }
 
   estimate(time: number): Estimate {
     const calls = this.#previous.calls + this.#current.calls;
     const messages = this.#previous.messages + this.#current.messages;
     const busyMs = this.#previous.busyMs + this.#current.busyMs;
-    const succeeded = Math.max(0, messages - this.#previous.failed - this.#current.failed);
-    const perHandler = succeeded * Math.min(targetMs / busyMs, growth / this.handlers);
+    const failed = Math.min(this.#previous.failed + this.#current.failed, messages);
+    const perMessage = Math.min(targetMs / busyMs, growth / this.handlers);
+    const recentFailures = this.#failedAt.filter((failedAt) => time - failedAt < failureWindowMs).length;
+    const forFailures = Math.min(failed * perMessage, recentFailures / this.handlers);
+    const perHandler = (messages - failed) * perMessage + forFailures;
     const usualCallMs = busyMs / Math.max(calls, 1);
     const { due, nextDueAt } = this.#dueCalls(time, usualCallMs);
     const expectedCalls = Math.min((this.handlers * targetMs) / usualCallMs, growth * calls);

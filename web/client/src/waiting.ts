@@ -105,8 +105,8 @@ export class WaitingMessages {
     this.#pullAt = -Infinity;
   }
 
-  noteNack(): void {
-    this.#speed.fail();
+  noteNack(time: number): void {
+    this.#speed.fail(time);
   }
 
   room(time: number): Room {

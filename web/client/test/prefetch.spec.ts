@@ -4,6 +4,7 @@ import { FakeTime } from "../../testing/fake-time.js";
 import { sleep } from "../src/async.js";
 import { BatchLimiter, type BatchLimit } from "../src/batch-limit.js";
 import type { SubscriberOptions } from "../src/options.js";
+import { Estimator } from "../src/prefetch.js";
 import { Subscriber, type Delivery } from "../src/subscriber.js";
 
 let time: FakeTime;
@@ -111,16 +112,28 @@ for (const [form, consume] of Object.entries(forms)) {
   });
 }
 
-testInFakeTime("instant failures do not enlarge the prefetch", async () => {
+testInFakeTime("instant failures need few pulls, and none takes the whole backlog", async () => {
   const broker = new FakeBroker({ maxAttempts: 1 });
   broker.publish(1000);
-  running = subscribe(broker).run(async ({ offset }) => {
-    if (offset < 20n) throw new Error("the database is down");
-    await work(45_000);
+  running = subscribe(broker).run(() => {
+    throw new Error("the database is down");
   });
-  await time.advance(1500);
-  expect(broker.count("dead")).toBe(20);
-  expect(broker.count("leased")).toBe(1);
+  await time.advance(5000);
+  expect(broker.count("dead")).toBe(1000);
+  expect(broker.pullSizes.length).toBeLessThan(100);
+  expect(Math.max(...broker.pullSizes)).toBeLessThanOrEqual(65);
+});
+
+test("a failure adds capacity for a second", () => {
+  const speed = new Estimator(1, 1);
+  for (let beganAt = 0; beganAt < 10; beganAt++) {
+    const call = { beganAt, messages: 1 };
+    speed.begin(call);
+    speed.end(call, beganAt + 1);
+    speed.fail(beganAt + 1);
+  }
+  expect(speed.estimate(10).capacity).toBe(11);
+  expect(speed.estimate(1010).capacity).toBe(1);
 });
 
 testInFakeTime("a handler that has slowed down keeps no message waiting for long", async () => {

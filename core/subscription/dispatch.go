@@ -101,18 +101,42 @@ func (d *sharedDelivery) supply(b *backlog, t *terms) *supply {
 	return s
 }
 
-// fairShare returns the most messages for one pull. A member gives messages back when its jobs have become slower, and
-// the others do not know that yet. Each of them in turn would take all of those messages, and keep them for seconds.
-func (d *sharedDelivery) fairShare(now model.Mono, b *backlog, t *terms) uint64 {
-	// With key order, key_share.go divides the keys.
-	if d.st.keyed || !isWithin(d.givenBackAt, now, waitMemory) {
-		return math.MaxUint32
+// noShareLimit stands for a pull that may take any amount.
+const noShareLimit = math.MaxUint32
+
+// dividesBacklog reports whether a pull gets only its equal share. A member gives messages back when its jobs have
+// become slower, and the others do not know that yet. Each of them in turn would take all of those messages, and keep
+// them for seconds.
+func (d *sharedDelivery) dividesBacklog(now model.Mono) bool {
+	return len(d.st.members) > 2 && isWithin(d.givenBackAt, now, waitMemory)
+}
+
+func (d *sharedDelivery) equalShare(available uint64) uint64 {
+	if available == 0 {
+		return noShareLimit
 	}
-	known, members := d.supply(b, t).known, uint64(len(d.st.members))
-	if known == 0 || members <= 2 {
-		return math.MaxUint32
+	members := uint64(len(d.st.members))
+	return (available + members - 1) / members
+}
+
+// messageShare returns the most messages for one pull.
+func (d *sharedDelivery) messageShare(now model.Mono, b *backlog, t *terms) uint64 {
+	if d.st.keyed || !d.dividesBacklog(now) {
+		return noShareLimit
 	}
-	return (known + members - 1) / members
+	return d.equalShare(d.supply(b, t).known)
+}
+
+// headShare returns the most heads for one pull, with key order. Each comes with the later messages of its key.
+func (d *sharedDelivery) headShare(now model.Mono, b *backlog) uint64 {
+	if !d.st.keyed || !d.dividesBacklog(now) {
+		return noShareLimit
+	}
+	var heads uint64
+	for i := range b.partitions {
+		heads += b.partitions[i].ready
+	}
+	return d.equalShare(heads)
 }
 
 // waitsItsTurn reports whether a pull stays behind the reservations, which hold so many messages.

@@ -193,17 +193,25 @@ func (b *backlog) shareKeys(users []keyUser, held map[uint64][]partitionKey) {
 	}
 }
 
-// dropSurplus removes from a pull the messages of surplus keys, and those beyond its limit per key.
+// dropSurplus removes from a pull the messages of surplus keys, those beyond its limit per key, and the heads beyond
+// its share. The later messages of a key are not leased without its head.
 func (l *leasePlan) dropSurplus(p *leasePull, keyLimit int) {
 	b := l.backlog
-	if len(b.surplus) == 0 && keyLimit == 0 {
+	if len(b.surplus) == 0 && keyLimit == 0 && l.maxHeads == noShareLimit {
 		return
 	}
 	taken := map[partitionKey]int{}
-	admits := func(key partitionKey) bool {
+	headsLeft := l.maxHeads
+	admits := func(key partitionKey, o model.Offset) bool {
 		isAtLimit := keyLimit > 0 && key.key != lease.NoKey && b.keyLeases[key]+taken[key] >= keyLimit
 		if b.surplus[key] || isAtLimit {
 			return false
+		}
+		if b.partitions[key.partition].heads.has(o) {
+			if headsLeft == 0 {
+				return false
+			}
+			headsLeft--
 		}
 		taken[key]++
 		return true
@@ -213,7 +221,7 @@ func (l *leasePlan) dropSurplus(p *leasePull, keyLimit int) {
 	for _, span := range p.spans {
 		from := span.from
 		for o := span.from; o <= span.to; o++ {
-			if o < span.to && admits(partitionKey{span.partition, span.keys[o-span.from]}) {
+			if o < span.to && admits(partitionKey{span.partition, span.keys[o-span.from]}, o) {
 				continue
 			}
 			hasDropped = hasDropped || o < span.to

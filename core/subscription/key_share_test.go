@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,6 +36,24 @@ func TestBusyMemberKeepsOnlyItsShareOfTheKeys(t *testing.T) {
 	moved := keysOf(log, b.pullFrom(log, "b", 1000))
 	if len(kept) != 5 || len(moved) != 5 {
 		t.Fatalf("a was refilled with the keys %v, and b got %v; want 5 each", kept, moved)
+	}
+}
+
+func TestGivenBackKeysAreDividedAmongTheMembers(t *testing.T) {
+	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true})
+	log := testLog{end: 90, key: func(o model.Offset) string { return fmt.Sprint(o % 9) }}
+	d := b.pullFrom(log, "a", 90)
+	b.wantGave(b.pullFrom(log, "b", 90))
+	b.wantGave(b.pullFrom(log, "c", 90))
+	must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: d.Generation, Unsent: true,
+		Offsets: at(0, offsets(0, 90)...), Deliveries: slices.Repeat([]uint64{d.Delivery}, 90)})
+	d = b.pullFrom(log, "b", 90)
+	if keys, n := keysOf(log, d), len(gave(d)); len(keys) != 3 || n != 30 {
+		t.Fatalf("one of three members got %d messages of the keys %v; want all of three keys", n, keys)
+	}
+	b.pass(waitMemory)
+	if keys := keysOf(log, b.pullFrom(log, "c", 90)); len(keys) != 6 {
+		t.Fatalf("later, a member got the keys %v; want the other six", keys)
 	}
 }
 

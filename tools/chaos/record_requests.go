@@ -30,6 +30,10 @@ func requestOf(message any) (call.Client, error) {
 		return ackOf(req), nil
 	case *tapedeckv1.NackRequest:
 		return nackOf(req), nil
+	case *tapedeckv1.ExtendLeaseRequest:
+		if req.GetReport().GetDrain() != nil {
+			return drainOf(req), nil
+		}
 	case *tapedeckv1.SeekRequest:
 		return seekOf(req), nil
 	case *tapedeckv1.LeaveSubscriptionRequest:
@@ -71,13 +75,30 @@ func ackOf(req *tapedeckv1.AckRequest) *call.Ack {
 
 func nackOf(req *tapedeckv1.NackRequest) *call.Nack {
 	nack := &call.Nack{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember()),
-		Generation: model.Generation(req.GetGeneration()), Sequence: req.GetNackSequence()}
-	for _, list := range req.GetOffsets() {
-		for _, offset := range list.GetOffsets() {
-			nack.Offsets = append(nack.Offsets, position(list.GetPartition(), offset))
-		}
-	}
+		Generation: model.Generation(req.GetGeneration()), Sequence: req.GetNackSequence(), Unsent: req.GetUnstarted()}
+	nack.Offsets, nack.Deliveries = deliveriesOf(req.GetOffsets())
 	return nack
+}
+
+// drainOf decodes the heartbeat of a stopping member, which returns the messages that it has not started.
+func drainOf(req *tapedeckv1.ExtendLeaseRequest) *call.MemberHeartbeat {
+	drain := &call.Drain{}
+	drain.Unstarted, drain.Deliveries = deliveriesOf(req.GetReport().GetDrain().GetUnstarted())
+	heartbeat := &call.MemberHeartbeat{
+		ExtendLease: call.ExtendLease{Subscription: req.GetSubscription(), Member: model.MemberID(req.GetMember())},
+	}
+	heartbeat.Report.Drain = drain
+	return heartbeat
+}
+
+func deliveriesOf(lists []*tapedeckv1.DeliveredOffsets) (offsets []call.PartitionOffset, deliveries []uint64) {
+	for _, list := range lists {
+		for _, offset := range list.GetOffsets() {
+			offsets = append(offsets, position(list.GetPartition(), offset))
+		}
+		deliveries = append(deliveries, list.GetDeliveries()...)
+	}
+	return offsets, deliveries
 }
 
 func seekOf(req *tapedeckv1.SeekRequest) *call.Seek {

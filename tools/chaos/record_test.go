@@ -2,15 +2,33 @@ package main
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
+
+func TestReturnsOfUnstartedMessagesAreRecorded(t *testing.T) {
+	unstarted := []*tapedeckv1.DeliveredOffsets{{Partition: 2, Offsets: []uint64{7}, Deliveries: []uint64{9}}}
+	report := &tapedeckv1.MemberReport{Drain: &tapedeckv1.MemberDrain{Unstarted: unstarted}}
+	want := &checker.Drain{Subscription: "t/s", Member: "a", Partition: 2, Delivery: 9, Offsets: []model.Offset{7}}
+	for _, request := range []any{
+		&tapedeckv1.ExtendLeaseRequest{Subscription: "t/s", Member: "a", Report: report},
+		&tapedeckv1.NackRequest{Subscription: "t/s", Member: "a", Offsets: unstarted, Unstarted: true},
+	} {
+		r := newRecorder()
+		(&tap{r: r}).note(request)
+		if !slices.ContainsFunc(r.history.Ops, func(op checker.Op) bool { return reflect.DeepEqual(op.Drain, want) }) {
+			t.Errorf("a %T was recorded as %+v", request, r.history.Ops)
+		}
+	}
+}
 
 func TestBothTransportsAreRecorded(t *testing.T) {
 	c := &harness.Cluster{Nodes: []*harness.Node{{Address: livetest.Start(t, 1).Addresses()[0]}}}

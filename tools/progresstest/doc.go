@@ -17,7 +17,7 @@
 //   - 10ms, 1s, 45s: ten workers start together or staggered, or one of them is ten times slower. They need at most
 //     1.3 times the ideal time, plus one job of the slowest worker.
 //   - outage: with the circuit breaker, every call fails for five minutes. That causes at most ten dead letters, and
-//     five calls a second over any 5 seconds once the breaker is open.
+//     five calls a second over any 5 seconds once the breaker is open, besides those for messages leased before.
 //
 // The ideal time uses the measured length of the jobs, because a busy machine wakes a sleeping handler late. The limits
 // assume two free cores. Otherwise, use ALONE=1.

@@ -25,7 +25,7 @@ func outage(c *testCase) {
 
 	c.setOutage(true)
 	began := time.Now()
-	openedAt := c.awaitOpenBreaker()
+	openAt, held := c.awaitOpenBreaker()
 	time.Sleep(time.Until(began.Add(length)))
 
 	// Catching up would take CPU time from a case that is timed. The outage lasts until that has ended.
@@ -40,33 +40,44 @@ func outage(c *testCase) {
 	dead := len(c.deadLetters())
 	lost := max(c.waiting()-dead, 0)
 	failures := c.history.failures()
-	whileOpen := slices.DeleteFunc(slices.Clone(failures), func(f call) bool { return f.start.Before(openedAt) })
-	peak, peakAt := mostCallsWithin(whileOpen, rateWindow)
+	slices.SortFunc(failures, func(x, y call) int { return x.start.Compare(y.start) })
+	whileOpen := slices.DeleteFunc(slices.Clone(failures), func(f call) bool { return f.start.Before(openAt) })
+	// The breaker paces deliveries. "Consumers also finish the messages that they had already received."
+	// A failing call takes no time, so only the first window can have such calls.
+	probes := whileOpen
+	for left := held; left > 0 && len(probes) > 0 && probes[0].start.Sub(openAt) < rateWindow; left-- {
+		probes = probes[1:]
+	}
+	peak, peakAt := mostCallsWithin(probes, rateWindow)
 	perSecond := float64(peak) / rateWindow.Seconds()
-	inOneSecond, _ := mostCallsWithin(whileOpen, time.Second)
+	inOneSecond, _ := mostCallsWithin(probes, time.Second)
 	c.measured(dead <= maxDeadLetters && perSecond <= maxPerSecond && lost == 0,
-		"%d dead letters in %.0fs; %d calls until the breaker opened after %.1fs, then %d: up to %.1f/s over %v (%.0fs "+
-			"after the opening), and %d in one second; %d messages wait %.1fs after the recovery",
-		dead, recoveredAt.Sub(began).Seconds(), len(failures)-len(whileOpen), openedAt.Sub(began).Seconds(),
-		len(whileOpen), perSecond, rateWindow, peakAt.Sub(openedAt).Seconds(), inOneSecond, lost, catchUp.Seconds())
+		"%d dead letters in %.0fs; %d calls until the breaker was open after %.1fs, with %d messages held; then %d "+
+			"probes: up to %.1f/s over %v (%.0fs after the opening), and %d in one second; "+
+			"%d messages wait %.1fs after the recovery",
+		dead, recoveredAt.Sub(began).Seconds(), len(failures)-len(whileOpen), openAt.Sub(began).Seconds(), held,
+		len(probes), perSecond, rateWindow, peakAt.Sub(openAt).Seconds(), inOneSecond, lost, catchUp.Seconds())
 }
 
-// awaitOpenBreaker returns when the breaker opened.
-func (c *testCase) awaitOpenBreaker() (openedAt time.Time) {
+// awaitOpenBreaker returns when the breaker was first seen open, and how many messages were leased then.
+func (c *testCase) awaitOpenBreaker() (openAt time.Time, held int) {
+	var state *tapedeckv1.GetSubscriptionResponse
 	isOpen := c.await(time.Now().Add(patience), func() bool {
-		state, _ := c.describe() // it can fail during an election
-		openedAt = time.Now().Add(-state.GetBreaker().GetOpenFor().AsDuration())
+		state, _ = c.describe() // it can fail during an election
 		return state.GetBreaker().GetState() == tapedeckv1.BreakerState_BREAKER_STATE_OPEN
 	})
 	if !isOpen {
 		c.t.Fatalf("the breaker has not opened in %v: %s", patience, c.diagnosis())
 	}
-	return openedAt
+	for _, partition := range state.GetPartitions() {
+		held += int(partition.GetLeased())
+	}
+	return time.Now(), held
 }
 
 // mostCallsWithin returns the highest number of calls that started within a window, and when that window began.
+// The calls are in the order of their starts.
 func mostCallsWithin(calls []call, window time.Duration) (most int, from time.Time) {
-	slices.SortFunc(calls, func(x, y call) int { return x.start.Compare(y.start) })
 	first := 0
 	for last := range calls {
 		for calls[last].start.Sub(calls[first].start) >= window {

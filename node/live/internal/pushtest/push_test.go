@@ -1,4 +1,5 @@
-package pusher_test
+// Package pushtest tests push subscriptions on real nodes, through the public API.
+package pushtest
 
 import (
 	"context"

@@ -38,15 +38,16 @@ COMPARED := $(if $(filter 1,$(QUICK)),$(firstword $(RELEASES)) $(LATEST),$(RELEA
 
 GO ?= go
 
-# Compiling takes most of the time of a first run, and a seventh less without debug information and with fewer
-# garbage collections. For a debugger, build with the go command.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
+# Compiling takes most of the time of a first run. It is faster without debug information, and if the compiler and
+# the linker collect garbage only near a memory limit. For a debugger, build with the go command.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w \
+	'-toolexec=env GOGC=off GOMEMLIMIT=768MiB'
 
 # By default, a program with the race detector sleeps for a second before it exits.
 export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dist run demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
+.PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
 
@@ -65,18 +66,24 @@ dist: ## build archives, .deb packages and checksums in dist/; PLATFORMS=linux/a
 run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the following ports
 	bin/tapedeck dev --nodes $(NODES)
 
-demo: ## build bin/tapedeck, start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
+# Downloads the modules while it compiles the Go runtime, which all other packages wait for.
+download:
+	@$(GO) build runtime & $(GO) list -deps ./cmd/tapedeck >/dev/null; wait
+
+demo: download ## build bin/tapedeck, start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
 	$(GO) build -o bin/ ./cmd/tapedeck
 	bin/tapedeck demo
 
 SKIP_SLOW = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"
+SLOW_PACKAGES = $$(. tools/slow-tests.sh && echo "$$slow_packages")
 
 test: SKIP = $(SKIP_SLOW)
+test: PACKAGES = $$($(GO) list -find ./... | grep -vxF "$$($(GO) list -find $(SLOW_PACKAGES))")
 test: unit ## run the Go tests except the slowest, and simulate TEST_SEEDS
 
 # The tests come first, because they keep every core busy while the packages compile.
-unit: ## the same with the slowest tests
-	$(GO) test -p 3 -vet=off $(SKIP) ./...
+unit: download ## the same with the slowest tests
+	$(GO) test -p 3 -vet=off $(SKIP) $(or $(PACKAGES),./...)
 	@$(MAKE) --no-print-directory sweep SEEDS=$(TEST_SEEDS)
 
 race: race-concurrent race-pure ## run the race detector
@@ -161,6 +168,7 @@ bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
 test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; SLICE=3 runs one slice of the long ones, and QUICK=1 that of this commit
+	$(GO) test -vet=off $(SKIP_SLOW) $(SLOW_PACKAGES)
 	@GO='$(GO)' sh tools/integration.sh
 
 handler-runs: build build-releases ## check what handlers see in our clients and Google's on real nodes: RUNS=200 SEED=1 RUN=Pubsub (test-integration runs one)

@@ -24,6 +24,10 @@ slow_processes=$(alternatives \
 
 slow_tests="$slow_computing|$slow_processes"
 
+# These packages test the test tools and benchmarks, and take long to compile. make test skips them as a whole.
+slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
+	./tools/lint ./tools/mutate/...'
+
 # The tests with the build tag integration that only compute.
 integration_computing="TestIntegration($(alternatives \
 	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \

@@ -20,6 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/rpcerror"
 )
 
 // Config says where the cluster is. Zero fields take the default.
@@ -185,8 +186,7 @@ func silence(asked []*node, d time.Duration) string {
 
 // unreachable says that the node itself did not answer, or not in time.
 func unreachable(e *Error) bool {
-	var ce *connect.Error
-	if errors.As(e.cause, &ce) && ce.IsRemote() {
+	if _, isFromNode := rpcerror.FromServer(e.cause); isFromNode {
 		return e.Reason == ReasonNotSent // rejected by another cluster
 	}
 	switch e.Code {

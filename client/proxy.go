@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
@@ -16,23 +17,31 @@ import (
 // maxErrorBodyBytes is more than any error of a node takes.
 const maxErrorBodyBytes = 256 << 10
 
-// proxyFilter turns the error responses of a proxy into errors. Connect would derive a code from
-// their HTTP status, and a 404 would then say that the node lacks the procedure.
+// proxyFilter turns the responses of a proxy, and incomplete error responses, into errors. Connect would derive a
+// code from their HTTP status and report it as the node's. A 404 would then say that the node lacks the procedure.
 type proxyFilter struct{ next connecthttp.HTTPClient }
 
 // Do implements connecthttp.HTTPClient.
 func (f proxyFilter) Do(req *http.Request) (*http.Response, error) {
 	res, err := f.next.Do(req)
-	if err != nil || res.StatusCode == http.StatusOK || res.Header.Get(model.ClusterIDHeader) != "" {
-		return res, err
+	if err != nil {
+		return nil, err
 	}
-	// Release 40f2275, and a node that has no cluster yet, do not send that header.
+	if res.StatusCode == http.StatusOK {
+		if !strings.HasPrefix(res.Header.Get("Content-Type"), req.Header.Get("Content-Type")) {
+			_ = res.Body.Close()
+			return nil, proxyError(req.URL.Host, res.StatusCode)
+		}
+		return res, nil
+	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxErrorBodyBytes))
 	_ = res.Body.Close()
 	if err != nil {
 		return nil, err
 	}
-	if !isConnectError(body) {
+	// Release 40f2275, and a node that has no cluster yet, do not send the header.
+	isFromNode := res.Header.Get(model.ClusterIDHeader) != "" || isConnectError(body)
+	if !isFromNode {
 		return nil, proxyError(req.URL.Host, res.StatusCode)
 	}
 	res.Body = io.NopCloser(bytes.NewReader(body))

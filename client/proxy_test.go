@@ -6,12 +6,15 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect/v2"
+
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // behindProxy returns a client of a proxy that forwards to address unless responds has written a response.
@@ -86,5 +89,39 @@ func TestABatchTooLargeForAProxyFailsAlone(t *testing.T) {
 	}
 	if _, err := p.Publish(t.Context(), &Message{}); err != nil || refused.Load() != 1 {
 		t.Errorf("the next message: %v; the large one was sent %d times", err, refused.Load())
+	}
+}
+
+func TestOnlyANodesWholeErrorRulesOutAnEffect(t *testing.T) {
+	const refusal = `{"code":"unavailable","message":"not now"}`
+	refuse := func(w http.ResponseWriter, body string) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Content-Length", strconv.Itoa(len(refusal)))
+		w.Header().Set(model.ClusterIDHeader, "c")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, body)
+	}
+	for name, c := range map[string]struct {
+		respond func(http.ResponseWriter)
+		maybe   bool
+	}{
+		"a whole error":    {func(w http.ResponseWriter) { refuse(w, refusal) }, false},
+		"half of an error": {func(w http.ResponseWriter) { refuse(w, refusal[:20]) }, true},
+		"no response":      {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, true},
+		"a proxy's page":   {func(w http.ResponseWriter) { _, _ = io.WriteString(w, "<html>Back soon</html>") }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := behindProxy(t, startFake(t).address, func(w http.ResponseWriter, r *http.Request) bool {
+				isDeletion := strings.HasSuffix(r.URL.Path, "/DeleteGroup")
+				if isDeletion {
+					c.respond(w)
+				}
+				return isDeletion
+			})
+			e := wrap(client.DeleteGroup(t.Context(), "g"))
+			if e == nil || e.Code != connect.CodeUnavailable || e.Maybe != c.maybe {
+				t.Errorf("got %#v, want Unavailable with Maybe %v", e, c.maybe)
+			}
+		})
 	}
 }

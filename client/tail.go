@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/rpcerror"
 )
 
 // tailSilence is several times the interval at which a node responds on an idle stream.
@@ -240,11 +240,10 @@ func (c *Client) receiveTail(
 }
 
 func explainTailError(n *node, err error, hasResponded bool) error {
-	remote, ok := errors.AsType[*connect.Error](err)
-	isFromNode := ok && remote.IsRemote()
+	_, isFromNode := rpcerror.FromServer(err)
 	switch e := wrap(err); {
 	case hasResponded && !isFromNode:
-		// Connect reports a response that is cut off as an invalid argument, which would not be retried.
+		// A stream that breaks is retried, whichever code Connect gives the failure.
 		return &Error{Code: connect.CodeUnavailable, Message: e.Message}
 	case lacksProcedure(e):
 		return olderNode(n, "tail a topic")

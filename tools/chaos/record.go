@@ -19,6 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/rpcerror"
 	"github.com/tapedeck/tapedeck/internal/testkit/callhistory"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
@@ -157,8 +158,8 @@ func callFailure(err error) *model.Error {
 	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
 		return &model.Error{Code: model.Unavailable, Reason: "NOT_SENT"}
 	}
-	e, ok := errors.AsType[*connect.Error](err)
-	if !ok || !e.IsRemote() {
+	e, isFromNode := rpcerror.FromServer(err)
+	if !isFromNode {
 		return &model.Error{Code: model.Unknown}
 	}
 	f := &model.Error{Code: model.Code(e.Code()), Message: e.Message()}

@@ -16,6 +16,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/internal/rpcerror"
 )
 
 // filtered publishes count messages and consumes every nth of them through a filter.
@@ -142,13 +143,13 @@ func (n *Neighbors) Connections(ctx context.Context, count int) error {
 	var served, throttled atomic.Int64
 	err := parallel(ctx, count, func(ctx context.Context, _ int) error {
 		_, err := n.rpc.Fetch(ctx, &tapedeckv1.FetchRequest{Topic: topic, Wait: durationpb.New(5 * time.Second)})
-		failure, ok := errors.AsType[*connect.Error](err)
+		_, isFromNode := rpcerror.FromServer(err)
 		switch code := connect.CodeOf(err); {
 		case err == nil:
 			served.Add(1)
 		case code == connect.CodeResourceExhausted:
 			throttled.Add(1)
-		case ok && !failure.IsRemote(): // the node closes connections that are slow to send a request
+		case !isFromNode: // the node closes connections that are slow to send a request
 		case code != connect.CodeUnavailable:
 			return err
 		}

@@ -42,10 +42,9 @@ linters:
   exclusions:
     generated: strict
     rules:
-      # This version of unused misses the calls of a generic type's methods through a generic interface.
-      - path: core/internal/settings/table\.go
-        linters: [unused]
-        text: func setting\[
+      # Stored batches and released clients use S2.
+      - linters: [staticcheck]
+        text: SA1019.*compress/s2\.Encode
 
 formatters:
   enable:

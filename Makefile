@@ -202,7 +202,7 @@ test-kafka: build build-releases ## test with Kafka's clients and tools (part of
 test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
 	cd tools/kafkaclients && $(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run '$(RUN).*Suite' . -args -full
 
-kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the tests of kafka-python and kafka-go (needs Linux, PostgreSQL and Java 21); RUN=Debezium limits it
+kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the tests of kafka-python and kafka-go (needs Linux, PostgreSQL and Java 25); RUN=Debezium limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 

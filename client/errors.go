@@ -108,9 +108,6 @@ func wrap(err error) *Error {
 	switch {
 	case errors.As(err, &ce):
 		e.Code, e.Message = ce.Code(), ce.Message()
-		if _, broken := errors.AsType[*net.OpError](err); broken && e.Code == connect.CodeCanceled {
-			e.Code = connect.CodeUnavailable // Connect reports ECONNRESET and EPIPE as a cancellation
-		}
 		for _, d := range ce.Details() {
 			if m, err := connectproto.UnmarshalErrorDetail(d); err == nil {
 				e.detail(m)

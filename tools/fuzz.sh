@@ -9,20 +9,12 @@ failed=
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
-# Before Go 1.27, the fuzzer can report its own time limit as a failure (go.dev/issue/75804).
-# That error is then the whole report. A finding also names its saved input.
-only_timed_out() {
-	[ "$(sed -n '/^--- FAIL: /,/^FAIL$/p' "$log" | sed 1d)" = "$(printf '    context deadline exceeded\nFAIL')" ]
-}
-
 for file in $(git ls-files '*_test.go' | xargs grep -l '^func Fuzz'); do
 	for target in $(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$file"); do
 		echo "== $(dirname "$file") $target"
 		if "$go" test "./$(dirname "$file")" -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 20x \
 			>"$log" 2>&1; then
 			tail -n 3 "$log"
-		elif only_timed_out; then
-			echo "ok: no finding within $time"
 		else
 			cat "$log"
 			failed="$failed $(dirname "$file").$target"

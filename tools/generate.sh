@@ -7,8 +7,8 @@
 #   generate.sh breaking FOLDER  fail if a caller of the schema in FOLDER would break
 #   generate.sh typescript DIR   write the TypeScript code to the absolute path DIR (see make web)
 set -eu
-buf_version=1.75.0
-protos_version=5.0.0
+buf_version=1.76.0
+protos_version=6.1.0
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 command -v npm >/dev/null || {

@@ -1,4 +1,4 @@
-# Targets for the npm workspace, included by the top-level Makefile. They need Node.js 20.19 or later.
+# Targets for the npm workspace, included by the top-level Makefile. They need Node.js 26 or later.
 
 WEB_MODULES := web/node_modules/.package-lock.json
 WEB_SCHEMA  := web/client/src/gen
@@ -8,9 +8,7 @@ WEB_BUILD   := npm --prefix web run --silent build --workspace console -- --outD
 .PHONY: bin/handler-worker bin/incident-worker.mjs bin/progress-worker.mjs web web-current web-lint web-node web-test
 
 web-node: ## fail if Node.js is missing or too old for web/
-	@found=$$(node --version 2>/dev/null); \
-		echo "$${found#v}" | awk -F. '{ exit !($$1 * 1000 + $$2 >= 20019) }' || \
-		{ echo "web/ needs Node.js 20.19 or later (found: $${found:-none}); install it from https://nodejs.org and put it first in PATH" >&2; exit 1; }
+	@sh tools/toolchains.sh node
 
 $(WEB_MODULES): web/package-lock.json | web-node
 	cd web && npm ci --ignore-scripts

@@ -11,7 +11,7 @@ func TestSharedBuildEnablesOneBugAtATime(t *testing.T) {
 	const file = "cmd/tapedeck-sim/main.go"
 	root, temp := t.TempDir(), t.TempDir()
 	err := os.CopyFS(root, fstest.MapFS{
-		"go.mod": {Data: []byte("module example\n\ngo 1.26\n")},
+		"go.mod": {Data: []byte("module example\n\ngo 1.27\n")},
 		file: {Data: []byte("package main\nconst c = 3\nfunc f() (n int) { return 1 }\n" +
 			"func main() { print(f(), 2, c) }\n")},
 	})

@@ -3,7 +3,7 @@
 # Debian packages are only unpacked, so no service is installed or started.
 set -eu
 cd "$(dirname "$0")/../.."
-kubernetes_validate=1.37.0 check_jsonschema=0.39.0 dockerfile_utils=0.16.3
+kubernetes_validate=1.37.0 check_jsonschema=0.40.0 dockerfile_utils=0.16.3
 helm=$(sh tools/tool.sh helm)
 dir=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}
 dir=$dir/deploy-$kubernetes_validate-$check_jsonschema-$dockerfile_utils

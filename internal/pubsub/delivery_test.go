@@ -62,7 +62,7 @@ func (q queue) expect(messages []*pubsubpb.ReceivedMessage, words string) (ids [
 func (q queue) pull(n int) []*pubsubpb.ReceivedMessage {
 	q.Helper()
 	res, err := q.client.Pull(q.Context(), &pubsubpb.PullRequest{Subscription: q.sub.GetName(),
-		MaxMessages: int32(max(n, 1)), ReturnImmediately: n == 0})
+		MaxMessages: int32(max(n, 1)), ReturnImmediately: n == 0}) //nolint:staticcheck // Clients still send it.
 	q.ok(res, err)
 	return res.GetReceivedMessages()
 }

@@ -148,7 +148,7 @@ func TestIntegrationExec(t *testing.T) {
 	r := &reader{t: t, page: readGuide("exec")}
 	test := strings.Replace(r.example("python"), "SECONDS = 90", "SECONDS = 3", 1)
 	command := strings.NewReplacer("--seeds 1..5", "--replay kill.faults --junit report.xml --out .",
-		"pytest confluent-kafka", "-q --no-compile pytest==9.2.0 confluent-kafka==2.16.0").Replace(r.example("sh"))
+		"pytest confluent-kafka", "-q --no-compile pytest==9.2.0 confluent-kafka==2.16.2").Replace(r.example("sh"))
 	r.run(`python3 -m venv venv && PATH=$PWD/venv/bin:$PATH
 cp '`+must(filepath.Abs("../kafkaclients/testdata/billing/service.py"))+`' .
 printf 'test exec\nseed 1\nfault "crash after ack" for=1h\n' >kill.faults

@@ -52,7 +52,7 @@ func (r *schemaRegistry) start() {
 
 func (r *schemaRegistry) python(file string, args ...string) string {
 	r.c.t.Helper()
-	return r.c.run("", "env", append([]string{"PYTHON_PACKAGE=confluent-kafka[avro]==2.16.0",
+	return r.c.run("", "env", append([]string{"PYTHON_PACKAGE=confluent-kafka[avro]==2.16.2",
 		"sh", "testdata/run.sh", "python", file}, args...)...)
 }
 

@@ -118,7 +118,7 @@ func TestIntegrationPushConfig(t *testing.T) {
 		_, err := publisher.Publish(ctx, message()).Get(ctx)
 		check(t, err)
 		pulled, err := admin.Pull(ctx, &pubsubpb.PullRequest{Subscription: subscriber.String(), MaxMessages: 1,
-			ReturnImmediately: true}) // waiting would only slow the test
+			ReturnImmediately: true}) //nolint:staticcheck // Waiting would only slow the test.
 		if err == nil && len(pulled.GetReceivedMessages()) == 0 {
 			return io.EOF
 		}

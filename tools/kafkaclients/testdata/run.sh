@@ -7,6 +7,7 @@
 #   run.sh python-install|python-lint|java-lint|typescript-lint
 # A FILE is relative to this directory. Java and TypeScript are compiled once, because tests restart them often.
 # PYTHON_PACKAGE=NAME==VERSION gives Python that package instead of those in requirements.txt.
+# PYTHON_INTERPRETER replaces python3 for a package that needs an older Python.
 set -eu
 language=$1
 shift
@@ -32,11 +33,13 @@ checksum() { cat "$@" | cksum | cut -d ' ' -f 1; }
 install_packages() { cp "$1/.npmrc" "$1/package.json" "$1/package-lock.json" . && npm ci --ignore-scripts; }
 
 # The environment is moved afterwards. That breaks its scripts, such as bin/pip, but not bin/python or bin/ruff.
-install_python() { python3 -m venv . && bin/pip install -q --no-compile --disable-pip-version-check "$@"; }
+install_python() {
+	"${PYTHON_INTERPRETER:-python3}" -m venv . && bin/pip install -q --no-compile --disable-pip-version-check "$@"
+}
 
 install_checkstyle() {
 	cp "$1" . && mvn -q -B -P lint -DoutputDirectory=jars \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 }
 
 # Node.js and tsc resolve imports relative to the importing file, so the sources are copied next to the packages.
@@ -89,6 +92,7 @@ java-lint)
 	build_once "$dir" install_checkstyle "$pom"
 	# The programs for Kafka Connect and Kafka Streams do not follow Google's style.
 	exec java -XX:TieredStopAtLevel=1 -cp "$dir/out/jars/*" -Dorg.checkstyle.google.severity=error \
+		-Dorg.checkstyle.google.suppressionfilter.config="${pom%/*}/suppressions.xml" \
 		com.puppycrawl.tools.checkstyle.Main -c /google_checks.xml -e "$here/connect" -e "$here/streams" "$here"
 	;;
 typescript | typescript-lint)

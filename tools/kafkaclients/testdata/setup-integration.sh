@@ -1,7 +1,13 @@
 #!/bin/sh
-# Installs kcat, Python, Node.js, a JDK, Maven, Kafka's jars and the Python clients. The tests install KafkaJS with run.sh.
+# Installs kcat, Kafka's jars, the Python clients and Python 3.11 for the old ones. The tests install KafkaJS with run.sh.
 set -eu
 sh ../pubsubtest/testdata/setup-integration.sh
+if ! python3.11 -c 'import ensurepip, venv' 2>/dev/null; then
+	apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq python3.11-venv >/dev/null || {
+		echo "setup: the old Kafka clients need python3.11 with the venv module in PATH" >&2
+		exit 1
+	}
+fi
 sh ../../bench/peers/kafka.sh >/dev/null # here, because parallel tests would each download them
 sh ../../bench/peers/kafka.sh testdata/mirror/pom.xml >/dev/null
 sh ../../bench/peers/kafka.sh testdata/spring/pom.xml >/dev/null

@@ -46,11 +46,12 @@ case "$language $action" in
 "java install")
 	for profile in client lint; do
 		MAVEN_OPTS="${MAVEN_OPTS-} $quick_jvm" mvn -q -B -P $profile -DoutputDirectory="$dir/$profile" \
-			org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+			org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 	done
 	;;
 "java lint")
 	java $quick_jvm -cp "$dir/lint/*" -Dorg.checkstyle.google.severity=error \
+		-Dorg.checkstyle.google.suppressionfilter.config=suppressions.xml \
 		com.puppycrawl.tools.checkstyle.Main -c /google_checks.xml ./*.java
 	;;
 "java run") exec java $quick_jvm -cp "$dir/client/*" "$3" ;;

@@ -95,7 +95,7 @@ func hashWord[T uint32 | uint64](typ *abi.MapType, key T, seed uintptr) uintptr 
 
 const mapsPackage = "internal/runtime/maps"
 
-// hashCalls redirects all hashing in mapsPackage. Go 1.27 hashes keys of one word without typ.Hasher.
+// hashCalls redirects all hashing in mapsPackage. Keys of one word are hashed without typ.Hasher.
 var hashCalls = strings.NewReplacer("typ.Hasher(", "hashKey(typ, ",
 	"hash = memHash32AES(", "hash = hashWord(typ, ", "hash = memHash32Fallback(", "hash = hashWord(typ, ",
 	"hash = memHash64AES(", "hash = hashWord(typ, ", "hash = memHash64Fallback(", "hash = hashWord(typ, ")

@@ -19,7 +19,7 @@ import (
 )
 
 // supported lists the Go releases with which the edits were tested.
-var supported = []string{"go1.26", "go1.27"}
+var supported = []string{"go1.27"}
 
 // Environment returns the variables with which a binary takes its schedule from the seed.
 func Environment(seed uint64) []string {
@@ -28,7 +28,7 @@ func Environment(seed uint64) []string {
 
 // Toolchain is a go command with the overlay.
 type Toolchain struct {
-	// Version is the Go version, such as go1.26.8.
+	// Version is the Go version, such as go1.27.5.
 	Version string
 
 	root, config string

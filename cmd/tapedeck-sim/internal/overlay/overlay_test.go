@@ -15,9 +15,9 @@ func TestEditsApplyToTheInstalledGo(t *testing.T) {
 
 func TestUnsupportedGoIsRefused(t *testing.T) {
 	for version, want := range map[string]string{
-		"go1.99.1": "does not support go1.99.1: its runtime is unknown; use a release of go1.26",
+		"go1.99.1": "does not support go1.99.1: its runtime is unknown; use a release of go1.27",
 		"devel +a": "does not support devel",
-		"go1.26.9": `runtime/rand.go has "globalRand.state.Init(*seed)" 0 times`,
+		"go1.27.9": `runtime/rand.go has "globalRand.state.Init(*seed)" 0 times`,
 	} {
 		root := t.TempDir()
 		env := `{"GOROOT": "` + root + `", "GOVERSION": "` + version + `"}`

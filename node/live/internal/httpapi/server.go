@@ -133,6 +133,9 @@ func (s *Server) assemble() *http.Server {
 			s.cors().Handler(s.checkCluster(s.checkRecovery(s.redirectBrowsers(guarded))))))),
 		Protocols: protocols, HTTP2: http2,
 		ConnContext: s.connContext, ConnState: s.connState, MaxHeaderBytes: admission.MaxHeaderBytes,
+		// Only their size limits the headers, not their number.
+		MaxHeaderValueCount: admission.MaxHeaderBytes,
+
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: newServerLog(s.rpc.Log),
 	}

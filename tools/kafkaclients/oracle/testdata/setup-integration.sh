@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs a JDK, Maven and Kafka's jars.
+# Checks the toolchains and installs Kafka's jars.
 set -eu
 cd ..
 sh ../pubsubtest/testdata/setup-integration.sh

@@ -8,7 +8,7 @@ release=$(grep '^kafka-python==' "$here/../requirements.txt")
 dir=$tools/kafka-python-suite-$(echo "$release" | cat - "$here/requirements.txt" | cksum | cut -d ' ' -f 1)
 
 if [ ! -f "$dir/complete" ]; then
-	python3 -m venv "$dir"
+	"python$(cat "$here/../../../../.python-version")" -m venv "$dir"
 	"$dir/bin/pip" install -q --disable-pip-version-check -r "$here/requirements.txt" >&2
 	"$dir/bin/pip" download -q --disable-pip-version-check --no-deps --no-binary kafka-python -d "$dir" "$release" >&2
 	mkdir -p "$dir/source"

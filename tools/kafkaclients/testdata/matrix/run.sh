@@ -23,6 +23,8 @@ select_python() {
 	kafka-python-2.0) export MATRIX_CLIENT=kafka-python PYTHON_PACKAGE=kafka-python==2.0.2 ;;
 	*) return 1 ;;
 	esac
+	# The old releases have no build for today's Python, or fail on it.
+	[ -z "${PYTHON_PACKAGE-}" ] || export PYTHON_INTERPRETER=python3.11
 }
 
 # build_java CLIENT POM SOURCE...

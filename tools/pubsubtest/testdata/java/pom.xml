@@ -12,7 +12,7 @@
         <dependency>
           <groupId>com.google.cloud</groupId>
           <artifactId>google-cloud-pubsub</artifactId>
-          <version>1.160.0</version>
+          <version>1.164.0</version>
         </dependency>
       </dependencies>
     </profile>
@@ -22,7 +22,7 @@
         <dependency>
           <groupId>com.puppycrawl.tools</groupId>
           <artifactId>checkstyle</artifactId>
-          <version>10.21.4</version>
+          <version>14.6.0</version>
         </dependency>
       </dependencies>
     </profile>

@@ -24,7 +24,7 @@ def handle(url, message):
         thread.connection.request("POST", "/", message.data)
         response = thread.connection.getresponse()
         response.read()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         thread.connection.close()
         message.nack()
         return

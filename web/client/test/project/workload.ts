@@ -112,4 +112,4 @@ writeFileSync(
     .map((line) => JSON.stringify(line, (_, value) => (typeof value === "bigint" ? Number(value) : value)) + "\n")
     .join(""),
 );
-process.disconnect();
+process.disconnect!();

@@ -12,7 +12,7 @@ helm) package=helm.sh/helm/v4/cmd/helm version=v4.2.0 conda=kubernetes-helm ;;
 grpcurl) package=github.com/fullstorydev/grpcurl/cmd/grpcurl version=v1.9.3 conda=grpcurl ;;
 apidiff) package=golang.org/x/exp/cmd/apidiff version=v0.0.0-20261211212107-2c960c75c82f ;;
 versitygw) package=github.com/versity/versitygw/cmd/versitygw version=v1.12.0 ;;
-nfpm) package=github.com/goreleaser/nfpm/v2/cmd/nfpm version=v2.49.2 ;;
+nfpm) package=github.com/goreleaser/nfpm/v2/cmd/nfpm version=v2.49.1 ;;
 rclone) package= version=$(awk '/rclone\/rclone v/ { print $NF }' "$(dirname "$0")/rclone/go.mod") ;;
 *)
 	echo "usage: tool.sh golangci-lint | apidiff | versitygw | nfpm | rclone | helm | grpcurl" >&2

@@ -48,6 +48,9 @@ func TestIntegrationChart(t *testing.T) {
 	}
 }
 
+// Helm's default way to wait can fail on resources that are being deleted (https://github.com/helm/helm/issues/31766).
+const uninstall = "helm uninstall tapedeck --cascade foreground --wait=legacy --timeout 50s"
+
 // repairPodZero upgrades to the image tapedeck:next while pod 0 is down.
 func repairPodZero(r *installation, flags string) {
 	r.stopPod(0)
@@ -57,7 +60,7 @@ func repairPodZero(r *installation, flags string) {
 	r.checkMessages()
 	r.refuses(upgrade+"--reuse-values", "not ready: tapedeck-0.") // the override is among the values, but has expired
 
-	r.run("kubectl delete pod tapedeck-0")
+	r.deletePods("tapedeck-0")
 	r.allowPod(0)
 	r.awaitPod(0, "Ready")
 	r.run("tapedeck cluster wait")
@@ -83,7 +86,7 @@ func testPodDown(r *installation) {
 	// Uninstalling needs no quorum, and keeps the data.
 	r.stopPod(0)
 	r.stopPod(1)
-	r.run("helm uninstall tapedeck --cascade foreground --wait --timeout 50s")
+	r.run(uninstall)
 	r.await(`test -z "$(` + images + `)"`) // Helm can return while the last pod is stopping
 	r.allowPod(0)
 	r.allowPod(1)
@@ -163,7 +166,7 @@ func testNoStatefulSet(r *installation) {
 	r.expect("kubectl get pod tapedeck-0 --output yaml", `restarted: "1"`)
 	r.checkMessages()
 
-	r.run("helm uninstall tapedeck --cascade foreground --wait --timeout 50s")
+	r.run(uninstall)
 	r.expect("if helm install tapedeck ./chart --set replicas=2; then exit 1; fi", "from 3 to 2")
 }
 

@@ -143,7 +143,17 @@ func (r *installation) allowPod(ordinal int) { check(r.t, os.Remove(r.podFile(or
 // loseVolumes replaces the volumes of pods, given as a brace expansion, with empty ones at the same time.
 func (r *installation) loseVolumes(ordinals string) {
 	pods := r.name + "-" + ordinals
-	r.run("kubectl delete --wait=false persistentvolumeclaim data-" + pods + "; kubectl delete pod " + pods)
+	r.run("kubectl delete --wait=false persistentvolumeclaim data-" + pods)
+	r.deletePods(pods)
+}
+
+// deletePods returns when the pods are gone. kubectl itself can wait forever for a pod that the StatefulSet
+// has already replaced (https://github.com/kubernetes/kubernetes/issues/135562).
+func (r *installation) deletePods(pods string) {
+	r.t.Helper()
+	const uids = " --no-headers --output custom-columns=:metadata.uid"
+	r.run("kubectl get pods " + pods + uids + " >deleted; kubectl delete --wait=false pods " + pods)
+	r.await("kubectl get pods" + uids + " >current; ! grep -Fxf deleted current")
 }
 
 // checkMessages publishes to every partition, and reads all messages that were ever published.

@@ -218,7 +218,7 @@ kubernetes_evict() {
 		fail "the disruption budget did not refuse the second eviction"
 	fi
 	step "delete all pods"
-	kubectl delete pods --selector app.kubernetes.io/name=tapedeck
+	delete_pods --selector app.kubernetes.io/name=tapedeck
 	await kubectl wait --for condition=Ready pod/tapedeck-{0,1,2}
 	check_cluster
 }
@@ -230,12 +230,24 @@ kubernetes_other_user() {
 	check_cluster
 }
 
+# kubectl itself can wait forever for a pod that the StatefulSet has already replaced
+# (https://github.com/kubernetes/kubernetes/issues/135562).
+delete_pods() {
+	pod_uids "$@" >deleted
+	kubectl delete pods --wait=false "$@"
+	await deleted_pods_are_gone
+}
+
+pod_uids() { kubectl get pods --no-headers --output custom-columns=:metadata.uid "$@"; }
+
+deleted_pods_are_gone() { pod_uids >current && ! grep -Fxf deleted current; }
+
 has_lost_directories() { [ "$(in_pod cluster status | grep -c 'WITHOUT ITS DATA')" = 2 ]; }
 
 kubernetes_recover() {
 	step "lose two volumes, and recover while no pod is ready"
 	kubectl delete pvc data-tapedeck-{1,2} --wait=false # a claim stays until its pod is gone
-	kubectl delete pods tapedeck-{1,2}
+	delete_pods tapedeck-{1,2}
 	await kubectl wait --for condition=Ready=false pod/tapedeck-{0,1,2}
 	await eval "$(documented Kubernetes 3)" # the CLI can time out in an emulated pod
 	await has_lost_directories
@@ -246,7 +258,7 @@ kubernetes_recover() {
 
 kubernetes_uninstall() {
 	step "uninstall"
-	helm uninstall tapedeck --cascade foreground --wait --timeout 3m
+	helm uninstall tapedeck --cascade foreground --wait=legacy --timeout 3m
 	await has_restart_counts '' # Helm can return while the last pod is stopping
 }
 

@@ -47,9 +47,12 @@ func (st *state) earlier(d *sub, p, offset int) (offsets []int) {
 	return offsets
 }
 
-// suspect reports whether a message's last attempt must be isolated.
+// suspect reports whether a message's next attempt must be isolated; see "Crashes" in the guide to dead letters.
 func (d *sub) suspect(m *message) bool {
-	return m.attempts > 0 && m.attempts+1 == d.settings.MaxAttempts && !m.nacked
+	const sharedAttempts = 4
+	isLast := m.attempts > 0 && m.attempts+1 == d.settings.MaxAttempts
+	keepsCrashing := m.failure == memberLost && m.attempts >= sharedAttempts && m.attempts < d.settings.MaxAttempts
+	return (isLast || keepsCrashing) && !m.nacked
 }
 
 // holder returns the session that holds a pull's messages. A detached pull without a number has its own.
@@ -141,7 +144,7 @@ func (s *step) leaseShared(d *sub, m *member, q *call.Pull, got []delivery) {
 		part := &d.partitions[g.partition]
 		x := &part.messages[g.offset]
 		expect(x.holder == 0, "%v is leased until %v", g, x.deadline)
-		expect(!d.suspect(x) || len(got) == 1 && own == 0, "the last attempt of %v is not isolated", g)
+		expect(!d.suspect(x) || len(got) == 1 && own == 0, "%v is not isolated", g)
 		for _, offset := range s.earlier(d, g.partition, g.offset) {
 			if part.messages[offset].holder != l.holder {
 				s.observeAcked(d, g.partition, offset)

@@ -345,7 +345,7 @@ func drawTiming(s *random.Stream, o *Options) {
 		Election:        4 * beat,
 		ReadIndexWait:   2 * time.Second,
 		TryTimeout:      time.Second,
-		MarkAfter:       s.Between(20*time.Millisecond, time.Second),
+		MarkAfter:       s.Between(20*time.Millisecond, MaxMarkAfter),
 		CheckpointAfter: random.Pick(s, 3*time.Second, 10*time.Second, time.Minute),
 		ScrubEvery:      7 * time.Second,
 	}
@@ -499,3 +499,6 @@ func FromTape(t random.Tape) Options {
 	o.Tape = &t
 	return o
 }
+
+// MaxMarkAfter is the longest idle time before a sync mark that a seed draws.
+const MaxMarkAfter = time.Second

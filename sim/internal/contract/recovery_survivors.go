@@ -185,6 +185,11 @@ func (d *disaster) damageSurvivor() *world.Node {
 	if d.leavesTwoOfFive {
 		n = d.mostCurrentSurvivor(at.Partition) // a recovery keeps its copy
 	}
+	if !faults.HasMessage(n, []byte(d.acked[at])) {
+		return nil
+	}
+	// The node may have just caught up. Until its next sync mark, damage to that write counts as a torn write.
+	d.wait(2 * config.MaxMarkAfter)
 	if !faults.DamageMessage(n, []byte(d.acked[at]), false) {
 		return nil
 	}

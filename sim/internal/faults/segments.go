@@ -74,20 +74,39 @@ func (m *Nemesis) damageSegments(n *world.Node, k *config.Strike) {
 // DamageMessage corrupts four bytes of the first segment file that holds a payload, or deletes that file. It reports
 // whether there is one. It ignores the budget, so it can destroy the last copy.
 func DamageMessage(n *world.Node, payload []byte, deleteFile bool) bool {
+	at, ok := findMessage(n, payload)
+	if !ok {
+		return false
+	}
+	n.World.Destroyed = append(n.World.Destroyed, at.group)
+	n.Harm.Damaged = true
+	if deleteFile {
+		return n.Disk.Delete(at.file) == nil
+	}
+	return n.Disk.Overwrite(at.file, at.position, []byte("????")) == nil
+}
+
+// HasMessage reports whether a segment file holds a payload.
+func HasMessage(n *world.Node, payload []byte) bool {
+	_, ok := findMessage(n, payload)
+	return ok
+}
+
+type storedMessage struct {
+	group    model.GroupID
+	file     string
+	position int64
+}
+
+func findMessage(n *world.Node, payload []byte) (storedMessage, bool) {
 	for _, f := range n.Disk.Files() {
 		position := bytes.Index(n.Disk.Bytes(f.Name), payload)
 		group, err := strconv.ParseUint(strings.TrimPrefix(path.Dir(f.Name), "segments/"), 10, 64)
-		if position < 0 || err != nil {
-			continue
+		if position >= 0 && err == nil {
+			return storedMessage{model.GroupID(group), f.Name, int64(position)}, true
 		}
-		n.World.Destroyed = append(n.World.Destroyed, model.GroupID(group))
-		n.Harm.Damaged = true
-		if deleteFile {
-			return n.Disk.Delete(f.Name) == nil
-		}
-		return n.Disk.Overwrite(f.Name, int64(position), []byte("????")) == nil
 	}
-	return false
+	return storedMessage{}, false
 }
 
 // isCheckpointed reports whether the offline check sees a fault. It reads only what a checkpoint

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/node"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -46,7 +47,7 @@ func mixSettings(s *random.Stream, c core.Config) core.Config {
 	vary(s, &l.ObjectBlockBytes, 256, 16<<10)
 	vary(s, &t.Heartbeat, t.Heartbeat*4/5)
 	vary(s, &t.Election, t.Election*4/5)
-	vary(s, &t.MarkAfter, 20*time.Millisecond, time.Second)
+	vary(s, &t.MarkAfter, 20*time.Millisecond, config.MaxMarkAfter)
 	return c
 }
 

@@ -1,3 +1,3 @@
 // Package rpcerror tells a server's error response from a failure to get a response.
-// Only after the second can a call have taken effect without the server saying so.
+// A call without a response may have taken effect.
 package rpcerror

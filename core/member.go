@@ -139,7 +139,7 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 		HotBytes: l.HotBytes, Waiting: l.Waiting, MaxProducers: l.MaxProducers, SegmentBytes: l.SegmentBytes,
 		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments,
 		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled, CompactionKeys: l.CompactionKeys,
-		CompactionRate: l.CompactionRate, MaxScheduledBytes: l.MaxScheduledBytes},
+		CompactionRate: l.CompactionRate, FreeLow: l.FreeLow, MaxScheduledBytes: l.MaxScheduledBytes},
 		Unpack: c.Unpack, Pack: c.Pack, Choice: c.Choice})
 }
 

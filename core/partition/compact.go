@@ -123,7 +123,7 @@ func (m *Machine) wakeCompactor(h host.Group) {
 		limits := &m.cfg.Limits
 		l.compactor = compaction.New(compaction.Config{Group: m.cfg.Group, Topic: m.cfg.Topic, Partition: m.cfg.Partition,
 			Unpack: m.cfg.Unpack, Pack: m.cfg.Pack, StepBytes: int(limits.SegmentBytes), MaxKeys: limits.CompactionKeys,
-			Rate: limits.CompactionRate}, h, compactedLog{m, h})
+			Rate: limits.CompactionRate, FreeLow: limits.FreeLow}, h, compactedLog{m, h})
 	}
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok && t.Cleanup.Compacts() {
 		// A segment waits until its last message has the minimum lag, which must leave time to meet the maximum.

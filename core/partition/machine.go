@@ -32,7 +32,8 @@ type Limits struct {
 	ScheduleBytes int           // scheduled messages that a leader keeps in memory, 16 MiB
 	MaxScheduled  int           // pending messages of a topic, model.MaxScheduled
 
-	CompactionKeys, CompactionRate int // see compaction.Config
+	CompactionKeys, CompactionRate int    // see compaction.Config
+	FreeLow                        uint64 // likewise
 
 	MaxScheduledBytes int64 // pending messages of a topic, 2 GiB
 }

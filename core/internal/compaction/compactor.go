@@ -35,6 +35,7 @@ type Config struct {
 	StepBytes int                          // of the chunks that one raft entry commits
 	MaxKeys   int                          // of a pass; 0: 3,145,728, which take 64 MiB
 	Rate      int                          // bytes per second that a pass reads and writes; 0: 32 MiB
+	FreeLow   uint64                       // bytes of free space below which a disk is low
 }
 
 // Backlog is the closed segments that are not compacted yet.
@@ -132,6 +133,16 @@ func (c *Compactor) SetDisksFull(full bool) bool {
 	c.disksFull = full
 	c.deferred = false
 	return true
+}
+
+// chunkBytes returns the size limit of the next chunks. A single message can exceed it.
+func (c *Compactor) chunkBytes() int {
+	limit := min(maxChunkBytes, c.cfg.StepBytes/4)
+	if !c.disksFull {
+		return limit
+	}
+	// Publishes can leave as little as a quarter of FreeLow, and a chunk needs three times its size while it is written.
+	return int(min(uint64(limit), c.cfg.FreeLow/32))
 }
 
 // Stop ends the work for good.

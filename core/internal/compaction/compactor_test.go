@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/work"
@@ -228,5 +229,41 @@ func TestAStepWaitsUntilTheSavedCatalogHasTheChunkTopic(t *testing.T) {
 	run()
 	if len(log.positions) != 1 {
 		t.Errorf("%d steps were proposed after the catalog was saved", len(log.positions))
+	}
+}
+
+// lowDiskHost refuses the chunks that take more than its room while they are written.
+type lowDiskHost struct {
+	fakeHost
+	room uint64
+}
+
+func (h *lowDiskHost) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	if r, ok := req.(*call.Append); ok && diskspace.EntryCost(len(r.Batch)) > h.room {
+		then(nil, model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, 0, "no room"))
+		return
+	}
+	h.fakeHost.Call(g, req, then)
+}
+
+func TestChunksFitIntoTheRoomThatPublishesLeave(t *testing.T) {
+	const freeLow = 16 << 10
+	for name, fullAtStart := range map[string]bool{"the disks are full": true, "they fill during the pass": false} {
+		t.Run(name, func(t *testing.T) {
+			h := &lowDiskHost{fakeHost: fakeHost{now: 1}, room: freeLow / 4}
+			log := &longLog{}
+			c := New(Config{StepBytes: 1 << 20, FreeLow: freeLow}, h, log)
+			c.SetDisksFull(fullAtStart)
+			for len(log.positions) == 0 && h.now.Sub(0) < 5*time.Minute {
+				c.Advance()
+				if c.Status().Problem == "no room" {
+					c.SetDisksFull(true)
+				}
+				h.now = h.now.Add(10 * time.Millisecond)
+			}
+			if len(log.positions) == 0 {
+				t.Errorf("no step was proposed; status %+v", c.Status())
+			}
+		})
 	}
 }

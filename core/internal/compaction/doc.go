@@ -21,7 +21,7 @@
 // waits for its upload, so a pass over evicted messages keeps only a few segments on disk.
 //
 // While low disks stop a partition's publishes, any backlog is worth a pass. Chunks may then use the space
-// that publishes leave (package diskspace), and a step ends early if that runs out.
+// that publishes leave (package diskspace). They are sized to fit it, and a step ends early if it runs out.
 //
 // # Invariants
 //

@@ -71,13 +71,12 @@ func newPass(c *Compactor, topic *model.Topic, chunks model.GroupID, end model.O
 	// Below x.End() no message replaces another, so only later ones can replace any.
 	firstNew := max(start, x.End())
 	out := &rewriter{
-		keys:       keyMap{base: firstNew, maxKeys: c.cfg.MaxKeys},
-		end:        end,
-		horizon:    x.tombstoneHorizon(c.log.Aged(), retention),
-		chunkBytes: min(maxChunkBytes, c.cfg.StepBytes/4),
-		maxAge:     model.Wall(topic.Retention() / 8),
-		unpack:     c.cfg.Unpack,
-		pack:       c.cfg.Pack,
+		keys:    keyMap{base: firstNew, maxKeys: c.cfg.MaxKeys},
+		end:     end,
+		horizon: x.tombstoneHorizon(c.log.Aged(), retention),
+		maxAge:  model.Wall(topic.Retention() / 8),
+		unpack:  c.cfg.Unpack,
+		pack:    c.cfg.Pack,
 	}
 	*c.h.Compactions()++
 	return &pass{c: c, chunkGroup: chunks, retention: retention, out: out, hasSlot: true,
@@ -225,6 +224,7 @@ func (p *pass) read() {
 		out.firstAged = first.FirstAged
 		out.lastAged = last.LastAged
 		out.fromCompressed = first.Compressed
+		out.chunkBytes = c.chunkBytes()
 		run := out.rewrite
 		if p.state == collecting {
 			run = out.collect

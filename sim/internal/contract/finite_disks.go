@@ -128,8 +128,9 @@ func (c *cluster) compactedDisks() {
 			MinLag: random.Pick(c.rand, 0, 10*time.Second)}}})
 	c.settle()
 	const size = 3 << 10
+	keys := random.Pick(c.rand, 2, 3) // three are the most that the manual allows for this threshold
 	for i := range 2 * capacity / size {
-		update := publishTo(0, batch.Message{Key: []byte{byte(i % 2)}, Payload: make([]byte, size)})
+		update := publishTo(0, batch.Message{Key: []byte{byte(i % keys)}, Payload: make([]byte, size)})
 		c.wait(50 * time.Millisecond)
 		c.eventually("compaction makes room", func() bool { return c.try(update).err == nil })
 	}

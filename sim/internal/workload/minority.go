@@ -10,6 +10,10 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
+// clockReadingLifetime is how long a node relies on a peer's last packet for that peer's clock. After the clock is
+// set back, the node also ignores new readings for an election timeout.
+const clockReadingLifetime = 5 * time.Second
+
 // minority is the node that stays faulty while all clients and background jobs must make progress.
 type minority struct {
 	node *world.Node // nil: there is none
@@ -30,6 +34,10 @@ var minorityProbes = []string{
 func (r *Runner) failMinority() {
 	w := r.World
 	kind := w.Opts.Load.Minority
+	if kind == config.MinorityWrongClock && w.ClockHasMoved() {
+		// A node that still holds a reading from before the correction would see two wrong clocks.
+		w.Run(w.Opts.Timing.Election+clockReadingLifetime, nil)
+	}
 	catalog, why := w.Catalog()
 	if kind == 0 || kind >= len(minorityProbes) || why != "" || !survivesOne(catalog) {
 		return

@@ -23,6 +23,9 @@ func (n *Node) FreezeClock() {
 	n.Clock.Freeze(n.World.Loop.Now)
 }
 
+// ClockHasMoved reports whether any wall clock has jumped or stopped so far.
+func (w *World) ClockHasMoved() bool { return w.clockFaults.began }
+
 func (f *clockFaults) started(n *Node) {
 	if f.began && !slices.Contains(f.unaware, n) {
 		f.unaware = append(f.unaware, n)

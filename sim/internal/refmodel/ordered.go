@@ -167,6 +167,9 @@ func (s *step) nackOrdered(d *sub, q *call.Nack, m *member, named positions) (ou
 	for _, offset := range named.distinct() {
 		x := &part.messages[offset]
 		leased := x.holder != 0
+		// A pull that has waited for long can come between, too.
+		leasedDuringCall := leased && time.Duration(x.delivery) > s.From
+		d.unknown = d.unknown || leasedDuringCall
 		if part.inherited && named.end() > part.delivered { // an earlier coordinator may have delivered it
 			leased = part.returnedFrom == 0 || offset+1 < part.returnedFrom
 			d.unknown = d.unknown || x.maybeAcked && !x.acked

@@ -64,7 +64,9 @@ func (s *subscription) codeBuffered(c *wire.Codec) {
 
 // hasConsumers reports whether a snapshot of the subscription needs cluster version 7.
 func (s *subscription) hasConsumers() bool {
-	return slices.ContainsFunc(s.members, func(mb member) bool { return mb.consumer != call.ConsumerNative })
+	return slices.ContainsFunc(s.members, func(mb member) bool {
+		return mb.consumer != call.ConsumerNative || len(mb.earlierTokens) > 0
+	})
 }
 
 // codeConsumers codes the fields that follow a subscription's controls in snapshot format 14.
@@ -72,5 +74,6 @@ func (s *subscription) codeConsumers(c *wire.Codec) {
 	for i := range s.members {
 		call.CodeConsumer(c, &s.members[i].consumer)
 		c.Bool(&s.members[i].extendsOnReceipt)
+		wire.Slice(c, &s.members[i].earlierTokens, codeDeliveryToken)
 	}
 }

@@ -63,11 +63,17 @@ func (d *sharedDelivery) refusesLease(h host.Group, w *wait, mb *member, entry [
 	if !isSharePull(req.Consumer, req.Scope) || len(req.Ranges) == 0 {
 		return false
 	}
+	isRepeated := len(d.st.given(mb.joined, mb.deliveryOf(req.Token))) > 0
 	var proposed uint64
 	for i := range entry {
 		if p := &entry[i]; p.id == d.st.id && p.session == mb.joined {
 			proposed += p.maxMessages()
+			isRepeated = isRepeated || (req.Token != 0 && p.token == req.Token)
 		}
+	}
+	if isRepeated {
+		// The member is busy with the first try, whose response was lost. Only this one can hand it those messages.
+		return false
 	}
 	t := d.m.terms(h, d.st.id)
 	if d.worker(mb.id).flow.Admit(h.Now(), req.Scope, d.backlog(h, &t).member(mb.joined).held(), proposed) {

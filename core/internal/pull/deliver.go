@@ -125,17 +125,30 @@ func (r *round) retryOvertaken() bool {
 // selectRanges returns the allowed ranges with their batches, or false if one of them was not read.
 func selectRanges(read []call.PulledRange, allowed []call.Range) (out []call.PulledRange, ok bool) {
 	i := 0
-	for _, want := range allowed {
-		// Both lists mostly have the same order, so the search resumes at the last match.
-		for tried := 0; ; tried, i = tried+1, (i+1)%len(read) {
-			if tried == len(read) {
+	for _, rest := range allowed {
+		// The response to a repeated request joins adjacent ranges, so one range can span several reads.
+		for rest.From < rest.To {
+			i, ok = findRead(read, i, rest.Partition, rest.From)
+			if !ok {
 				return nil, false
 			}
-			if got := &read[i]; got.Partition == want.Partition && got.From <= want.From && want.To <= got.To {
-				break
-			}
+			part := rest
+			part.To = min(rest.To, read[i].To)
+			out = append(out, call.PulledRange{Range: part, Batches: Overlapping(read[i].Batches, part.From, part.To)})
+			rest.From = part.To
 		}
-		out = append(out, call.PulledRange{Range: want, Batches: Overlapping(read[i].Batches, want.From, want.To)})
 	}
 	return out, true
+}
+
+// findRead returns the index of the range with an offset. Searches mostly follow the order of the reads, so each
+// starts at the last match.
+func findRead(read []call.PulledRange, start int, p model.Partition, o model.Offset) (index int, ok bool) {
+	for n := range read {
+		i := (start + n) % len(read)
+		if got := &read[i]; got.Partition == p && got.From <= o && o < got.To {
+			return i, true
+		}
+	}
+	return 0, false
 }

@@ -28,6 +28,15 @@ func TestResponseHasOnlyWhatTheCoordinatorHasRecorded(t *testing.T) {
 	r.pull(call.Pull{}).expect("no quorum")
 }
 
+// The coordinator responds like this to a repeated delivery.
+func TestARecordedRangeCanSpanSeveralReads(t *testing.T) {
+	r := newRig(t, 2)
+	r.publish(0, 3)
+	answer[*call.Read](r, 1, &call.ReadResult{Run: r.logs[0][0], Next: 2, HighWatermark: 5}, nil)
+	answer[*call.Deliver](r, 1, &call.Delivered{Ranges: []call.Range{{From: 1, To: 4}}}, nil)
+	r.pull(call.Pull{}).expect("0:[1,2) 0:[2,4)")
+}
+
 func TestPullStartsOverAFewTimesIfItsGrantIsUnknown(t *testing.T) {
 	for failures, want := range map[int]string{maxRegrants: "0:[0,1)", maxRegrants + 1: "unknown grant"} {
 		r := newRig(t, 1)

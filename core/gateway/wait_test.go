@@ -23,3 +23,16 @@ func TestARetriedReadWaitsOnlyForTheRemainingTime(t *testing.T) {
 		}
 	}
 }
+
+func TestARetriedGrantWaitsOnlyForTheRemainingTime(t *testing.T) {
+	a := &ask{req: &call.Grant{Wait: time.Second}, wait: time.Second}
+	for _, c := range []struct{ after, want time.Duration }{
+		{600 * time.Millisecond, 400 * time.Millisecond},
+		{2 * time.Second, time.Millisecond},
+	} {
+		a.shortenWait(a.started.Add(c.after))
+		if got := a.req.(*call.Grant).Wait; got != c.want {
+			t.Errorf("after %v the grant waits %v; want %v", c.after, got, c.want)
+		}
+	}
+}

@@ -8,8 +8,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -93,6 +95,10 @@ func (r *progressRun) begin(event progressEvent) {
 func (c *cluster) startProgressRun(plan progressPlan) *progressRun {
 	c.options.Nodes = plan.nodes
 	c.options.Harm.MixedSettings = 0 // it lowers the limit of acked ranges
+	if c.parent.Opts.Seed%3 == 0 {
+		// A call that its node repeats must not leave messages with a member that never got them.
+		c.options.Choices = config.Choices{choice.AskedAgain: choice.Sites()[choice.AskedAgain]}
+	}
 	c.create()
 	c.Invariants.AuditEvery = 0
 	c.startNodes()

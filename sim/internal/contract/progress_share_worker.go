@@ -33,6 +33,7 @@ type shareWorker struct {
 	buffer   []*shareResponse // the first one is being handled
 	call     *progress.Call
 	acks     int // in flight
+	opening  int // sessions
 	// orphansExpire is the end of the locks that stopped brokers have left.
 	orphansExpire time.Duration
 }
@@ -75,6 +76,8 @@ func (w *shareWorker) step() {
 		if w.sessions[broker] == nil {
 			w.openSession(broker)
 		}
+	}
+	for _, broker := range w.run.brokers {
 		if s := w.sessions[broker]; w.wantsRecords(s) {
 			w.fetch(s)
 		}
@@ -85,6 +88,9 @@ func (w *shareWorker) wantsRecords(s *brokerSession) bool {
 	switch {
 	case s.isFetching:
 		return false
+	case w.opening > 0:
+		// With a head start for one session, it would be a member of one partition. That gets all that it asks for.
+		return false
 	case len(w.buffer) == 0:
 		return w.prefetches || w.acks == 0
 	}
@@ -94,8 +100,10 @@ func (w *shareWorker) wantsRecords(s *brokerSession) bool {
 func (w *shareWorker) openSession(broker int) {
 	s := &brokerSession{Consumer: sharegroup.NewConsumer(string(w.member.ID)), broker: broker, isFetching: true}
 	w.sessions[broker] = s
+	w.opening++
 	w.send(&call.BindShareGroup{GroupRef: shareGroup, Topic: "t", Create: true},
 		func(result call.ClientResult, err *model.Error) {
+			w.opening--
 			if err != nil {
 				w.sessions[broker] = nil
 				return

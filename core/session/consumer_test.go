@@ -51,6 +51,10 @@ func newCoordinator(t fataler, sizes ...int) *coordinator {
 // fails over: what was only memory is gone.
 func (c *coordinator) failover() {
 	c.sequence, c.last = 0, nil
+	c.expireLeases()
+}
+
+func (c *coordinator) expireLeases() {
 	for _, s := range c.parts {
 		s.position = s.cursor
 	}
@@ -282,8 +286,13 @@ func TestConsumerUnderFaults(t *testing.T) {
 				co.parts[0].messages += 5
 			}
 		}
+		mayHaveUnseenLeases := r.strays > 0 && !co.states // see TestAFirstPullThatArrivesAfterAFailover
 		r.lossy, r.strays = 0, 0
-		r.run(2 * time.Minute)
+		r.run(time.Minute)
+		if mayHaveUnseenLeases {
+			co.expireLeases()
+		}
+		r.run(time.Minute)
 		if r.most > r.c.cfg.MaxBuffered {
 			t.Fatalf("held %d messages of at most %d", r.most, r.c.cfg.MaxBuffered)
 		}
@@ -298,6 +307,30 @@ func TestConsumerUnderFaults(t *testing.T) {
 			t.Fatal("did not leave")
 		}
 	})
+}
+
+// The new coordinator takes the late pull for the consumer's previous one. Below cluster version 6, the empty responses
+// that follow do not show that, so its messages come again only when their leases expire.
+func TestAFirstPullThatArrivesAfterAFailover(t *testing.T) {
+	for _, states := range []bool{true, false} {
+		co := newCoordinator(t, 7)
+		co.states = states
+		r := newConsumerRig(1, co, ConsumerConfig{MaxMessages: 5, MaxBuffered: 5, Wait: -1})
+		r.gives = false
+		r.run(time.Second)
+		co.failover()
+		co.parts[0].cursor = 5 // as if its ack had come first
+		_, _ = co.pull(&call.Pull{PullSequence: 1, MaxMessages: 5})
+		r.gives = true
+		r.run(time.Minute)
+		if !states {
+			co.expireLeases()
+			r.run(time.Minute)
+		}
+		if cursor := co.parts[0].cursor; cursor != 7 {
+			t.Errorf("with continuations %v: the cursor is %d", states, cursor)
+		}
+	}
 }
 
 func TestConsumerAcksAfterProcessing(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 	"github.com/tapedeck/tapedeck/node/live"
 )
@@ -41,6 +42,8 @@ const (
 type Cluster struct {
 	dir   string
 	nodes []*node
+
+	releasePorts sync.Once
 
 	options   Options
 	authority *certs.Authority // nil without TLS
@@ -167,6 +170,11 @@ func (c *Cluster) Close() error {
 		stopping.Go(func() { errs[i] = n.stop(ctx) })
 	}
 	stopping.Wait()
+	c.releasePorts.Do(func() { // by a second Close, another cluster may have reserved them
+		for _, n := range c.nodes {
+			ports.Release(n.self.Address)
+		}
+	})
 	return errors.Join(errs...)
 }
 
@@ -182,11 +190,16 @@ func (c *Cluster) find(name string) (*node, error) {
 // announce takes a port for a new node, which those started from now on know.
 func (c *Cluster) announce() (*node, error) {
 	id := fmt.Sprintf("n%d", len(c.nodes)+1)
-	n := &node{self: model.Node{ID: model.NodeID(id), Address: "127.0.0.1:0"}, dir: filepath.Join(c.dir, id)}
-	if err := n.listen(); err != nil {
+	// The system could give a port of its own choice to another socket while the node is down.
+	addresses, err := ports.Reserve(1)
+	if err != nil {
 		return nil, err
 	}
-	n.self.Address = n.listener.Addr().String() // it keeps this port
+	n := &node{self: model.Node{ID: model.NodeID(id), Address: addresses[0]}, dir: filepath.Join(c.dir, id)}
+	if err := n.listen(); err != nil {
+		ports.Release(n.self.Address)
+		return nil, err
+	}
 	c.nodes = append(c.nodes, n)
 	return n, nil
 }

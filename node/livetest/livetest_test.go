@@ -74,3 +74,22 @@ func TestNodesEndAndComeBack(t *testing.T) {
 		}
 	}
 }
+
+// Another socket that got the port would make the restart fail.
+func TestANodesPortIsReservedWhileItIsDown(t *testing.T) {
+	cluster := livetest.Start(t, 1)
+	isReserved := func() bool {
+		reservation, err := net.ListenPacket("udp", cluster.Addresses()[0]) // as package ports reserves it
+		if err != nil {
+			return true
+		}
+		_ = reservation.Close()
+		return false
+	}
+	if err := cluster.Kill("n1"); err != nil || !isReserved() {
+		t.Errorf("the port is not reserved after a kill (error: %v)", err)
+	}
+	if err := cluster.Close(); err != nil || isReserved() {
+		t.Errorf("the port is still reserved after Close (error: %v)", err)
+	}
+}

@@ -1,4 +1,4 @@
-// Package ports chooses loopback addresses for servers that tests start in other processes.
+// Package ports chooses loopback addresses for servers that tests start in other processes, or restart.
 //
 // A port that is free when it is chosen can be taken before its server listens, or while the server is down.
 // The ports here lie below the range that the system gives to outgoing connections and to listeners on port 0.
@@ -22,7 +22,7 @@ const (
 // reservations keeps the garbage collector from closing the sockets.
 var reservations sync.Map
 
-// Reserve returns addresses that stay reserved until this process exits.
+// Reserve returns addresses that stay reserved until Release, or until this process exits.
 func Reserve(count int) ([]string, error) {
 	addresses := make([]string, 0, count)
 	for range maxAttempts {
@@ -36,6 +36,13 @@ func Reserve(count int) ([]string, error) {
 	}
 	return nil, fmt.Errorf("found only %d of %d free ports between %d and %d",
 		len(addresses), count, firstPort, firstPort+portCount)
+}
+
+// Release ends the reservation of an address, if it has one.
+func Release(address string) {
+	if reservation, ok := reservations.LoadAndDelete(address); ok {
+		_ = reservation.(net.PacketConn).Close()
+	}
 }
 
 func tryReserve(address string) bool {

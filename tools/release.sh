@@ -67,8 +67,9 @@ suite)
 	rm -r "$tmp/source/bench"
 	mkdir -p "$tmp/source/bench" "$tmp/source/internal/testkit"
 	cp -R bench/*.go bench/internal bench/suite "$tmp/source/bench"
-	rm -rf "$tmp/source/internal/testkit/harness" "$tmp/source/internal/testkit/ports"
-	cp -R internal/testkit/harness internal/testkit/ports "$tmp/source/internal/testkit"
+	rm -rf "$tmp/source/internal/testkit/harness" "$tmp/source/internal/ports"
+	cp -R internal/testkit/harness "$tmp/source/internal/testkit"
+	cp -R internal/ports "$tmp/source/internal"
 	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 worker)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/internal/ports"
 )
 
 func unusedAddresses(t *testing.T, count int) []string {

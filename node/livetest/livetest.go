@@ -26,7 +26,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 	"github.com/tapedeck/tapedeck/node/live"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/internal/ports"
 )
 
 const schemaGuide = "guides/schema-registry.md"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/internal/ports"
 )
 
 // The server's credentials and its only bucket.

@@ -113,4 +113,6 @@ func drawScrubRate(s *random.Stream, o *Options) {
 	const batchesPerSecond = 14 // clients publish 20
 	meanBatchBytes := 100 + o.Load.Payload/2
 	o.Limits.ScrubBytes = batchesPerSecond * meanBatchBytes
+	// The run can last an hour, and nothing corrects the drift.
+	o.Clock.MaxDrift = min(o.Clock.MaxDrift, 100)
 }

@@ -166,6 +166,9 @@ func (v *survey) checkComplete(isLost func(*surveyed) bool) *model.Error {
 		case contact.Sign != "":
 			return blocked("a better replica may be on node %s, which cannot be asked: %s; correct that, and try again",
 				n.ID, contact.Sign)
+		case contact.Disk == 0 && slices.ContainsFunc(v.evidenceOf(n.ID), func(e evidence) bool { return e.Disk != 0 }):
+			// It runs, so neither starting it nor naming it as lost would help.
+			waiting = append(waiting, fmt.Sprintf("node %s has not reported: only other nodes reach it", n.ID))
 		case contact.Disk == 0:
 			silent = append(silent, string(n.ID))
 		case n.problem == nil:

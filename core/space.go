@@ -13,6 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
 )
@@ -93,7 +94,7 @@ func (s *Shard) refusesBatch(m *member, b []byte) func(model.NodeID) bool {
 	fromStaging := sentByStaging(m.Catalog(), t, b)
 	switch {
 	case t.HoldsChunks(), fromStaging && t.IsStaging():
-		return func(model.NodeID) bool { return false } // the originals of these copies are deleted next
+		return noNode // the originals of these copies are deleted next
 	case fromStaging:
 		return s.lowDiskWithout(s.space.MayStoreRelease)
 	}
@@ -142,7 +143,7 @@ func appendCost(r *replica.Replica, msg *pb.Message) (bytes uint64) {
 		if r.Stores(e) {
 			continue
 		}
-		if size, err := batch.SizeOf(e.GetData()); err == nil { // the others are small commands
+		if size := partition.BatchBytes(e.GetData()); size > 0 { // other commands are small
 			bytes += diskspace.EntryCost(size)
 		}
 	}
@@ -283,6 +284,18 @@ func (s *Shard) room(m *member, b []byte) *model.Error {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
 			"%s nearly full: %s; publishing resumes automatically", disksAre(low), spaceAdvice)
 	}
+	return s.reserveBatch(m, batchBytes, tooLow)
+}
+
+// ReserveDisk implements host.Group. Whether a disk is low is for the batches' destinations to decide.
+func (m *member) ReserveDisk(batchBytes int) *model.Error {
+	return m.s.reserveBatch(m, batchBytes, noNode)
+}
+
+func noNode(model.NodeID) bool { return false }
+
+// reserveBatch takes space for a batch, if it also fits on a quorum of nodes that are not too low.
+func (s *Shard) reserveBatch(m *member, batchBytes int, tooLow func(model.NodeID) bool) *model.Error {
 	cost := diskspace.EntryCost(batchBytes)
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
 		short := s.quorumNeeds(m, func(n model.NodeID) bool {

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -98,4 +99,39 @@ func TestAFullDiskLeadsNothingForLong(t *testing.T) {
 	}
 	full.step(DiskSpace{Free: 50_000})
 	r.until("it to lead again", func() bool { return leader() == full })
+}
+
+// A redrive and a release of scheduled messages put their batches into a command.
+func TestTheBatchesOfACommandNeedDiskSpace(t *testing.T) {
+	const low, payloadBytes = 64 << 10, 30 << 10
+	for _, fullNodes := range []int{1, 3} {
+		r := newRig(t, 3, Limits{FreeLow: low, FreeHigh: 2 * low})
+		r.startAll()
+		r.createTopic("orders", 1, 3)
+		r.publish("n1", "orders", "a")
+		leader := r.waitForLeader(firstPartition)
+		full := append(r.otherNodes(leader.s.cfg.Self), leader.s.cfg.Self)[:fullNodes]
+		for _, id := range full {
+			r.nodes[id].step(DiskSpace{Free: low + payloadBytes})
+		}
+		r.run(time.Second)
+
+		m := leader.s.byGroup[firstPartition]
+		large := batch.Encode([]batch.Message{{Payload: make([]byte, payloadBytes)}}, batch.Options{})
+		transfer := &call.Transfer{Offsets: []model.Offset{0},
+			Batches: []call.Outgoing{{Topic: m.g.group.Topic, Batch: large}}}
+		var refusal *model.Error
+		m.Call(firstPartition, transfer, func(_ call.Response, err *model.Error) { refusal = err })
+		r.run(time.Second)
+
+		isRefused := refusal != nil && refusal.Reason == model.ReasonDiskFull
+		if isRefused != (fullNodes == 3) {
+			t.Errorf("with %d full disks, the transfer ends with %v", fullNodes, refusal)
+		}
+		for _, id := range full {
+			if !r.nodes[id].machine().Outbox().Open.Contains(0) {
+				t.Errorf("with %d full disks, %s has stored the transfer", fullNodes, id)
+			}
+		}
+	}
 }

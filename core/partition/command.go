@@ -156,6 +156,18 @@ func isBatch(entry []byte) bool {
 	return len(entry) >= 4 && binary.LittleEndian.Uint32(entry) == batch.Magic
 }
 
+// BatchBytes returns the size of the batches in a log entry: the entry itself, or those of a transfer.
+func BatchBytes(entry []byte) int {
+	if isBatch(entry) {
+		return len(entry)
+	}
+	var c command
+	if len(entry) <= batch.HeaderSize || wire.Decode(entry, &c) != nil {
+		return 0
+	}
+	return transferBytes(&c.transfer)
+}
+
 // settingsOf is what of a topic's settings goes into the log.
 func settingsOf(t *model.Topic, mapVersion uint64) settings {
 	s := settings{

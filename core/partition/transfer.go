@@ -60,14 +60,31 @@ func errConflict() *model.Error {
 
 func (m *Machine) transfer(h host.Group, t *call.Transfer, done transferDone) {
 	w := &m.lead.transfers
-	switch {
-	case len(t.Batches) > 0 && w.reserved || !m.st.outbox.Accepts(t, m.st.next):
+	hasBatches := len(t.Batches) > 0
+	if (hasBatches && w.reserved) || !m.st.outbox.Accepts(t, m.st.next) {
 		done(nil, errConflict())
-	case len(w.proposed) >= m.cfg.Limits.Waiting || m.propose(h, nobody, command{kind: cmdTransfer, transfer: *t}) == nil:
-		done(nil, throttled(retrySoon, "replication is behind"))
-	default:
-		w.proposed, w.reserved = append(w.proposed, done), w.reserved || len(t.Batches) > 0
+		return
 	}
+	if hasBatches {
+		// An entry that a quorum has no room for would also block the deletions behind it.
+		if err := h.ReserveDisk(transferBytes(t)); err != nil {
+			done(nil, err)
+			return
+		}
+	}
+	if len(w.proposed) >= m.cfg.Limits.Waiting || m.propose(h, nobody, command{kind: cmdTransfer, transfer: *t}) == nil {
+		done(nil, throttled(retrySoon, "replication is behind"))
+		return
+	}
+	w.proposed = append(w.proposed, done)
+	w.reserved = w.reserved || hasBatches
+}
+
+func transferBytes(t *call.Transfer) (bytes int) {
+	for _, out := range t.Batches {
+		bytes += len(out.Batch)
+	}
+	return bytes
 }
 
 func (m *Machine) applyTransfer(t *call.Transfer) {
@@ -325,8 +342,8 @@ func (s stagingLog) BytesFrom(o model.Offset) (bytes uint64) {
 	return bytes
 }
 
-func (s stagingLog) Transfer(t *call.Transfer, done func(ok bool)) {
-	s.transfer(s.h, t, func(_ []model.Offset, err *model.Error) { done(err == nil) })
+func (s stagingLog) Transfer(t *call.Transfer, done func(*model.Error)) {
+	s.transfer(s.h, t, func(_ []model.Offset, err *model.Error) { done(err) })
 }
 
 func (s stagingLog) CanTrim(before model.Offset) bool {

@@ -49,6 +49,8 @@ type Group interface {
 	PartlyRead() *nodelimit.PartlyRead
 	// LocalLogStart returns the log start of this node's replica of a partition, or 0.
 	LocalLogStart(g model.GroupID) model.Offset
+	// ReserveDisk takes space for a command that carries batches, or says why they do not fit.
+	ReserveDisk(batchBytes int) *model.Error
 }
 
 // BackupProgress is what a restore would return of a group.
@@ -132,6 +134,7 @@ func (*basicGroup) Tier() *tier.Service       { return nil }
 func (*basicGroup) SegmentSkip(model.Offset)  {}
 
 func (*basicGroup) LocalLogStart(model.GroupID) model.Offset { return 0 }
+func (*basicGroup) ReserveDisk(int) *model.Error             { return nil }
 
 func (b *basicGroup) ClusterTime() (model.Wall, bool) { return b.Wall(), b.WallTrusted() }
 

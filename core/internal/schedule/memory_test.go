@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	testTransfers = 8 << 10
 	testReads     = 2
 )
+
+var errRefused = model.Errorf(model.Unavailable, "refused")
 
 // node leads the staging logs of several topics. A read or transfer takes one step of 10 ms.
 type node struct {
@@ -52,6 +55,9 @@ type topic struct {
 	due      []model.Wall // by offset
 	sent     []call.Outgoing
 	refusals int // of the next transfers
+
+	isDiskFull   bool
+	diskRefusals int
 
 	start, closedEnd model.Offset
 	lost             []model.Offset // reads of them fail
@@ -179,13 +185,18 @@ func (l *topic) SegmentEnd(o model.Offset) model.Offset {
 	return o
 }
 
-func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
+func (l *topic) Transfer(t *call.Transfer, done func(*model.Error)) {
 	if l.stalled {
 		return
 	}
 	if l.refusals > 0 {
 		l.refusals--
-		done(false)
+		done(errRefused)
+		return
+	}
+	if l.isDiskFull {
+		l.diskRefusals++
+		done(model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, 0, "no room"))
 		return
 	}
 	l.sent = append(l.sent, t.Batches...)
@@ -205,7 +216,7 @@ func (l *topic) Transfer(t *call.Transfer, done func(bool)) {
 	l.Wake()
 	n.events = append(n.events, func() {
 		n.inTransit -= bytes
-		done(true)
+		done(nil)
 	})
 }
 
@@ -294,6 +305,26 @@ func TestATopicThatStallsOrStopsReturnsItsMemory(t *testing.T) {
 		if len(other.released) != 1 {
 			t.Errorf("stopped %v: the other topic still waits", stops)
 		}
+	}
+}
+
+func TestAReleaseThatDoesNotFitWaitsForSpace(t *testing.T) {
+	n := newNode(t, 2, Limits{})
+	full, other := n.topics[0], n.topics[1]
+	full.isDiskFull = true
+	_ = full.schedule(0, testTransfers)
+	_ = other.schedule(200*time.Millisecond, 1000)
+	n.run(3 * time.Second)
+	if problem := full.r.Problem(); !strings.Contains(problem, "wait for disk space") {
+		t.Errorf("the problem is %q", problem)
+	}
+	if full.diskRefusals > 3 || len(other.released) != 1 {
+		t.Errorf("%d tries in 3 s, and the other topic released %d messages", full.diskRefusals, len(other.released))
+	}
+	full.isDiskFull = false
+	n.run(2 * pollEvery)
+	if problem := full.r.Problem(); problem != "" || len(full.released) != 1 {
+		t.Errorf("with space, %d messages were released, and the problem is %q", len(full.released), problem)
 	}
 }
 

@@ -359,19 +359,22 @@ func (l *modelLog) setPressure(pressure diskspace.Pressure) {
 }
 
 // propose applies an entry later, unless it fails or its leader has changed. done may be nil.
-func (l *modelLog) propose(apply func() bool, done func(ok bool)) {
+func (l *modelLog) propose(apply func() bool, done func(*model.Error)) {
 	f, leader := l.w.nextFault(), l.r
 	if f == refused && done != nil {
-		done(false)
+		done(errRefused)
 		return
 	}
 	l.w.after(f.latency(), func() {
 		if leader != l.r {
 			return
 		}
-		ok := f != refused && f != failsLate && apply()
+		err := errRefused
+		if f != refused && f != failsLate && apply() {
+			err = nil
+		}
 		if done != nil {
-			done(ok)
+			done(err)
 		}
 		l.Wake()
 	})
@@ -398,7 +401,7 @@ func (l *modelLog) Trim(before model.Offset) {
 	}, nil)
 }
 
-func (l *modelLog) Transfer(t *call.Transfer, done func(ok bool)) {
+func (l *modelLog) Transfer(t *call.Transfer, done func(*model.Error)) {
 	if len(t.Offsets) == 0 {
 		l.propose(func() bool {
 			l.storeCopies(t.Batches[0].Batch)

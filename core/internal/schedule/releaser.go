@@ -44,7 +44,7 @@ type Log interface {
 	BytesFrom(o model.Offset) uint64
 	Outbox() *outbox.State
 	// Transfer proposes a transfer, and calls done once it is refused or its batches are stored.
-	Transfer(t *call.Transfer, done func(ok bool))
+	Transfer(t *call.Transfer, done func(*model.Error))
 	// CanTrim reports whether Trim works for an offset that starts a batch. On disk, it must start a segment.
 	CanTrim(before model.Offset) bool
 	// Roll and Trim propose to close the active segment, and to delete the records below an offset.
@@ -78,7 +78,8 @@ type Releaser struct {
 	transferring  bool
 	releasing     bool // the transfer is a release
 	releaseAt     model.Mono
-	releasedLast  bool // a compaction has the next turn
+	spaceRetryAt  model.Mono // ends the pause after a transfer that did not fit on the disks; 0: none
+	releasedLast  bool       // a compaction has the next turn
 	compactor
 }
 
@@ -104,8 +105,11 @@ func (r *Releaser) SetDiskPressure(pressure diskspace.Pressure) bool {
 
 func (r *Releaser) disksLow() bool { return r.pressure != diskspace.NoPressure }
 
-// releasesPaused reports whether the remaining disk space is kept for a compaction's copies.
-func (r *Releaser) releasesPaused() bool { return r.pressure == diskspace.HighPressure }
+// releasesPaused reports whether the remaining disk space is kept for a compaction's copies, or was too little for the
+// last transfer.
+func (r *Releaser) releasesPaused() bool {
+	return r.pressure == diskspace.HighPressure || r.spaceRetryAt != 0
+}
 
 // Advance does the work that is possible now, and returns when to call it again at the latest.
 func (r *Releaser) Advance(h host.Group) model.Mono {
@@ -139,7 +143,10 @@ func (r *Releaser) Advance(h host.Group) model.Mono {
 	}
 
 	r.compact(h)
-	outboxFree := !r.transferring && !r.log.Outbox().Sending()
+	if h.Now() >= r.spaceRetryAt {
+		r.spaceRetryAt = 0
+	}
+	outboxFree := !r.transferring && !r.log.Outbox().Sending() && r.spaceRetryAt == 0
 	if outboxFree || r.busySince == 0 {
 		r.busySince = h.Now()
 	}
@@ -171,7 +178,7 @@ func (r *Releaser) next(now model.Mono, wall model.Wall) model.Mono {
 		untilDue := time.Duration(first.due-wall) + time.Millisecond
 		next = min(next, now.Add(min(pollEvery, untilDue)))
 	}
-	for _, at := range []model.Mono{r.releaseAt, r.readAt} {
+	for _, at := range []model.Mono{r.releaseAt, r.readAt, r.spaceRetryAt} {
 		if at > now {
 			next = min(next, at)
 		}
@@ -275,9 +282,13 @@ func (r *Releaser) dueWithin(limit int) (due []Record, bytes int, more bool) {
 
 func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
 	r.transferring = true
-	r.log.Transfer(t, func(ok bool) {
+	r.log.Transfer(t, func(err *model.Error) {
 		r.transferring, r.releasing = false, false
-		if !ok {
+		if err != nil && err.Reason == model.ReasonDiskFull {
+			r.spaceRetryAt = h.Now().Add(pollEvery)
+			r.copyBytes.Release() // topics on other disks may need the memory
+		}
+		if err != nil {
 			// A refusal can be immediate, so waking now would retry in a busy loop.
 			r.releaseAt = h.Now().Add(releaseEvery)
 			return

@@ -20,7 +20,7 @@ func (m *Monitor) mayTake(w *Member, msg *Message) bool {
 	}
 	hasHealthy := slices.ContainsFunc(m.members, isHealthy) || slices.ContainsFunc(m.stopping, isHealthy)
 	limit := int(m.cfg.Settings.MaxAttempts)
-	attempts := max(msg.failures, msg.Attempt)
+	attempts := max(msg.failures+msg.crashes, msg.Attempt)
 	isLastAttempt := limit > 0 && attempts+1 >= limit
 	yieldsRetry := w.isFailing() && hasHealthy && (isLastAttempt || !w.streak.hasEnded(m.cfg.Now()))
 	if w.isBroken || (attempts > 0 && yieldsRetry) {

@@ -93,6 +93,11 @@ func (w *Member) Crash() {
 	w.Leave()
 	w.Exit()
 	m.hasCrashed = true
+	for msg := range m.Unsettled {
+		if msg.holder == w {
+			msg.crashes++
+		}
+	}
 	m.UnhealthyUntil(m.cfg.Now() + m.cfg.Settings.SessionTimeout)
 }
 

@@ -117,6 +117,7 @@ type Message struct {
 	longCallEndedAt time.Duration // as in history
 
 	failures    int
+	crashes     int // of members that held it, each of which may have used an attempt
 	lastFailure failure
 	// failedBatches counts the calls of several messages that it has failed at batchMember.
 	failedBatches int

@@ -20,6 +20,7 @@ var (
 	ordered     = model.SubscriptionSettings{Mode: model.ModeOrdered}
 	shared      = model.SubscriptionSettings{Mode: model.ModeShared}
 	keyOrdered  = model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true}
+	twoAttempts = model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2}
 	withBreaker = model.SubscriptionSettings{Mode: model.ModeShared, CircuitBreaker: model.On}
 )
 
@@ -94,6 +95,20 @@ func (f *fixture) startDuringPause(seconds int) {
 	f.Pause(time.Hour)
 	f.pass(seconds)
 	w.Start(f.good(""))
+}
+
+// crashBesideFailingMember leaves a message that has lost an attempt in a crash to a member whose calls have failed.
+func (f *fixture) crashBesideFailingMember() {
+	a, b, msg := f.join("a"), f.join("b"), f.good("")
+	for range failingAfter {
+		bad := f.Publish(0, "", true)
+		b.Start(bad).End(Failed)
+		f.GiveUp(bad)
+	}
+	f.pass(1)
+	a.Start(f.good("")).End(Succeeded)
+	a.Receive(msg)
+	a.Crash()
 }
 
 var monitorCases = []struct {
@@ -232,6 +247,14 @@ var monitorCases = []struct {
 	}, BatchesShrink},
 	{"an outage costs ten letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(10) }, ""},
 	{"an outage costs eleven letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(11) }, OutageContained},
+	{"a last attempt after a crash waits for a working member", twoAttempts, func(f *fixture) {
+		f.crashBesideFailingMember()
+		f.pass(60)
+	}, ""},
+	{"it waits too long", twoAttempts, func(f *fixture) {
+		f.crashBesideFailingMember()
+		f.pass(80)
+	}, "beside an idle handler of b"},
 	{"five probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 5) }, ""},
 	{"six probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 6) }, OutageContained},
 }

@@ -74,9 +74,9 @@ func lostQuorum(c *cluster) {
 	}
 	d.returnLostNodes()
 	d.replaceLostNodes()
+	d.checkMessages() // first, because it finds damage that a cache has hidden so far
 	d.checkGaps()
 	d.checkCompactedGaps("c")
-	d.checkMessages()
 	d.checkNewTopic()
 	d.checkNewMessages()
 	d.resumeCompaction()

@@ -24,11 +24,12 @@ type recorder struct {
 	pending   []pendingCall
 	uncertain *refmodel.Call // the first call without a definite outcome; the history ends before it
 
-	coordinator model.GroupID
-	terms       map[model.GroupID]uint64 // the highest of each group
-	leaderTerm  uint64                   // of the coordinator's latest leader
-	applied     uint64
-	generations map[model.SubscriptionID]model.Generation
+	coordinator  model.GroupID
+	terms        map[model.GroupID]uint64 // the highest of each group
+	leaderTerm   uint64                   // of the coordinator's latest leader
+	leaderLostAt time.Duration            // when the fault began that still stops that leader; 0: none
+	applied      uint64
+	generations  map[model.SubscriptionID]model.Generation
 
 	scanned map[model.GroupID]uint64 // the last entry of each partition that observeCopies has seen
 	letters []batch.Message          // of the dead-letter topic; after a restore, it can have fewer
@@ -144,6 +145,10 @@ func (r *recorder) observe() {
 			}
 			if v.Term > r.leaderTerm {
 				r.leaderTerm, h.Failovers = v.Term, append(h.Failovers, now)
+				if r.leaderLostAt != 0 {
+					h.Leaderless = append(h.Leaderless, refmodel.Window{From: r.leaderLostAt, To: now})
+					r.leaderLostAt = 0
+				}
 				r.Trace.Say(now, string(n.ID), world.KindClient, "begins to coordinate")
 			}
 			if v.Applied > r.applied {

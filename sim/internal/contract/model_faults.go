@@ -99,13 +99,18 @@ func (r *recorder) disturb() {
 	at := len(r.history.Disturbances)
 	r.history.Disturbances = append(r.history.Disturbances, refmodel.Window{From: r.Loop.Now - refmodel.Slack})
 	n := r.anyNode()
-	if leader := r.LeaderOf(r.coordinator); leader != nil && r.rand.IntN(4) > 0 {
+	leader := r.LeaderOf(r.coordinator)
+	if leader != nil && r.rand.IntN(4) > 0 {
 		n = leader
+	}
+	if n == leader {
+		r.leaderLostAt = r.Loop.Now
 	}
 	down := r.rand.Between(0, 3*time.Second)
 	others := slices.DeleteFunc(slices.Clone(r.Nodes), func(other *world.Node) bool { return other == n })
 	switch r.rand.IntN(6) {
 	case 0:
+		r.leaderLostAt = r.Loop.Now
 		for _, other := range others {
 			other.Crash(r.DrawUnsynced(r.rand))
 		}
@@ -121,6 +126,7 @@ func (r *recorder) disturb() {
 		n.Pause()
 		r.run(down, nil)
 		n.Resume()
+		r.leaderLostAt = 0
 	default:
 		for _, other := range others {
 			r.CutBoth(n.ID, other.ID)
@@ -129,6 +135,7 @@ func (r *recorder) disturb() {
 		for _, other := range others {
 			r.HealBoth(n.ID, other.ID)
 		}
+		r.leaderLostAt = 0
 	}
 	for _, n := range r.Nodes {
 		if !n.Up {

@@ -58,6 +58,7 @@ type History struct {
 	Calls        []*Call
 	Assignments  []Assignment
 	Failovers    []time.Duration // when a coordinator began to lead
+	Leaderless   []Window        // from a fault that stopped the coordinator's leader to the failover
 	Restores     []Restore
 	Copies       []Copy
 	Disturbances []Window // faults and elections, during which anything may be late

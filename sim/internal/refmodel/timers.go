@@ -60,7 +60,7 @@ func (h *History) nextTimers(d *sub, now Window) (next [][]timer, overdue bool) 
 	}
 	var leases []timer
 	for _, t := range timers {
-		if t.From <= min(first, now.To) {
+		if t.From <= min(first, now.To) && !h.awaitsLeader(t, now) {
 			if next = append(next, []timer{t}); t.kind == leaseTimer {
 				leases = append(leases, t)
 			}
@@ -71,6 +71,11 @@ func (h *History) nextTimers(d *sub, now Window) (next [][]timer, overdue bool) 
 		next = append(next, leases[:n]) // one after another, each could release messages of the others
 	}
 	return next, due < now.From
+}
+
+// awaitsLeader reports whether no coordinator has led since a timer became due.
+func (h *History) awaitsLeader(t timer, now Window) bool {
+	return slices.ContainsFunc(h.Leaderless, func(w Window) bool { return w.From < t.From && now.To <= w.To })
 }
 
 func (h *History) latest(t timer) time.Duration { return h.deadline(t.To+Slack, Slack) }

@@ -315,7 +315,7 @@ func TestAReleaseThatDoesNotFitWaitsForSpace(t *testing.T) {
 	_ = full.schedule(0, testTransfers)
 	_ = other.schedule(200*time.Millisecond, 1000)
 	n.run(3 * time.Second)
-	if problem := full.r.Problem(); !strings.Contains(problem, "wait for disk space") {
+	if problem := full.r.Problem(); !strings.Contains(problem, "wait for disk space: no room") {
 		t.Errorf("the problem is %q", problem)
 	}
 	if full.diskRefusals > 3 || len(other.released) != 1 {

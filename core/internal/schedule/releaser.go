@@ -79,6 +79,7 @@ type Releaser struct {
 	releasing     bool // the transfer is a release
 	releaseAt     model.Mono
 	spaceRetryAt  model.Mono // ends the pause after a transfer that did not fit on the disks; 0: none
+	spaceRefusal  string     // why it did not
 	releasedLast  bool       // a compaction has the next turn
 	compactor
 }
@@ -286,6 +287,7 @@ func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
 		r.transferring, r.releasing = false, false
 		if err != nil && err.Reason == model.ReasonDiskFull {
 			r.spaceRetryAt = h.Now().Add(pollEvery)
+			r.spaceRefusal = err.Message
 			r.copyBytes.Release() // topics on other disks may need the memory
 		}
 		if err != nil {
@@ -314,8 +316,12 @@ func (r *Releaser) Problem() string {
 }
 
 func (r *Releaser) spaceProblem() string {
-	if r.releasesPaused() && r.first().due <= r.cutoff {
+	switch {
+	case !r.releasesPaused() || r.first().due > r.cutoff:
+		return ""
+	case r.disksLow():
 		return "due messages wait for disk space; see tapedeck cluster status"
 	}
-	return ""
+	// The status does not show a disk that is above the threshold.
+	return "due messages wait for disk space: " + r.spaceRefusal
 }

@@ -149,6 +149,12 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 			return
 		}
 	}
+	if t, ok := req.(*call.Transfer); ok && m.r.Leading() {
+		if err := m.checkDestinations(t); err != nil {
+			ct.replyOrigin(o, nil, err)
+			return
+		}
+	}
 	if len(ct.refs) >= call.Room(4*ct.cfg.Limits.Requests, req) {
 		ct.replyOrigin(o, nil, model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
 			"node %s has %d requests waiting", ct.cfg.Self, len(ct.refs)))

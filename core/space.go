@@ -210,8 +210,12 @@ func (s *Shard) checkpointSoon() {
 }
 
 // nodesOf returns the sorted names of the group's nodes that match.
-func nodesOf(m *member, match func(model.NodeID) bool) (names []string) {
-	for _, r := range m.r.Group().Replicas {
+func nodesOf(m *member, match func(model.NodeID) bool) []string {
+	return replicaNodes(m.r.Group().Replicas, match)
+}
+
+func replicaNodes(replicas []model.Replica, match func(model.NodeID) bool) (names []string) {
+	for _, r := range replicas {
 		if match(r.Node) {
 			names = append(names, string(r.Node))
 		}
@@ -281,10 +285,31 @@ func (s *Shard) room(m *member, b []byte) *model.Error {
 		if !s.diskLow {
 			s.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
-		return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
-			"%s nearly full: %s; publishing resumes automatically", disksAre(low), spaceAdvice)
+		return nearlyFull(low)
 	}
 	return s.reserveBatch(m, batchBytes, tooLow)
+}
+
+func nearlyFull(nodes []string) *model.Error {
+	return model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, time.Second,
+		"%s nearly full: %s; publishing resumes automatically", disksAre(nodes), spaceAdvice)
+}
+
+// checkDestinations refuses a redrive whose batches would be refused for low disks. Its letters then keep waiting,
+// instead of counting as passed before their copies are stored.
+func (m *member) checkDestinations(t *call.Transfer) *model.Error {
+	hasSpace := func(r model.Replica) bool { return !m.s.lowDisk(r.Node) }
+	for _, out := range t.Batches {
+		topic, ok := m.Catalog().TopicByID(out.Topic)
+		if !ok || int(out.Partition) >= len(topic.Partitions) {
+			continue // this node's catalog is behind
+		}
+		g, ok := m.Catalog().Group(topic.Partitions[out.Partition])
+		if ok && !g.GoesOnWithout(0, hasSpace) {
+			return nearlyFull(replicaNodes(g.Replicas, m.s.lowDisk))
+		}
+	}
+	return nil
 }
 
 // ReserveDisk implements host.Group. Whether a disk is low is for the batches' destinations to decide.

@@ -36,6 +36,9 @@ FROM     ?= $(LATEST)
 # Each release was compared with all earlier ones, so QUICK=1 compares only with the oldest and the newest.
 COMPARED := $(if $(filter 1,$(QUICK)),$(firstword $(RELEASES)) $(LATEST),$(RELEASES))
 
+# The slice of the long tests (tools/slices.txt). If it is empty, all of them run.
+SLICE ?= $(if $(filter 1,$(QUICK)),$(shell sh tools/slices.sh current))
+
 GO ?= go
 
 # Compiling takes most of the time of a first run. It is faster without debug information, and if the compiler and
@@ -169,7 +172,7 @@ bin/tapedeck-v%:
 
 test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; SLICE=3 runs one slice of the long ones, and QUICK=1 that of this commit
 	$(GO) test -vet=off $(SKIP_SLOW) $(SLOW_PACKAGES)
-	@GO='$(GO)' sh tools/integration.sh
+	@GO='$(GO)' SLICE='$(SLICE)' sh tools/integration.sh
 
 handler-runs: build build-releases ## check what handlers see in our clients and Google's on real nodes: RUNS=200 SEED=1 RUN=Pubsub (test-integration runs one)
 	$(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -run '$(RUN)' -v ./tools/handlertest -args \
@@ -251,8 +254,9 @@ sqlstore: ## test client/sqlstore with SQLSTORE_SEEDS=1000 crashes per step (dow
 scenarios: ## replay the scenario files
 	$(GO) test ./scenarios
 
-bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates scenarios/bugs/README.md; REPLAY=1 runs only their scenarios
-	bin/tapedeck-sim bugs --starts $(STARTS) $(if $(WRITE),--write scenarios/bugs/README.md) $(if $(REPLAY),--replay)
+bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates scenarios/bugs/README.md; REPLAY=1 runs only their scenarios; SLICE=3 limits it
+	$(if $(SLICE),only=$$(sh tools/slices.sh bugs $(SLICE)) &&) bin/tapedeck-sim bugs --starts $(STARTS) $(if $(SLICE),--only "$$only") \
+		$(if $(WRITE),--write scenarios/bugs/README.md) $(if $(REPLAY),--replay)
 
 shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
 	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps

@@ -2,16 +2,13 @@
 # Runs the integration tests of every package that has some, in any module, and the tests in slow-tests.sh.
 # If a package has a script testdata/setup-integration.sh, it runs first, in the
 # package's directory, to install what the tests need. make lint vets these tests.
-# Of the long tests in slices.txt, SLICE=N runs only that slice, and QUICK=1 only the slice of this commit.
+# Of the long tests in slices.txt, SLICE=N runs only that slice.
 set -eu
 cd "$(dirname "$0")/.."
 
 . tools/slow-tests.sh
 
 slice=${SLICE-}
-if [ -z "$slice" ] && [ "${QUICK-}" = 1 ]; then
-	slice=$(sh tools/slices.sh current)
-fi
 skipped='^$'
 if [ -n "$slice" ]; then
 	skipped=$(sh tools/slices.sh skipped "$slice")

@@ -26,9 +26,9 @@ web-current: $(WEB_MODULES) ## fail if make web would change a file
 web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
-web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes
+web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes; SLICE=3 skips those of other slices
 	sh web/testing/setup-integration.sh
-	cd web && npm test
+	$(if $(SLICE),skipped=$$(sh tools/slices.sh skipped-web $(SLICE)) &&) cd web && npm test $(if $(SLICE),-- --grep-invert "$$skipped")
 
 # The workers of tools/handlertest, which builds them itself.
 bin/handler-worker: $(WEB_MODULES)

@@ -66,7 +66,11 @@ func TestEverySlicedTestRunsInOneSlice(t *testing.T) {
 	var seen []string
 	for _, names := range readSlices(t) {
 		for _, name := range names {
-			if test, _, _ := strings.Cut(name, "/"); !declared[test] {
+			if test, _, _ := strings.Cut(name, "/"); test == "web" {
+				if _, err := os.Stat(filepath.Join(loaded(t).Root, name, "test")); err != nil {
+					t.Error(err)
+				}
+			} else if !declared[test] {
 				t.Errorf("TestIntegration%s does not exist", test)
 			}
 			for _, other := range seen {
@@ -79,15 +83,32 @@ func TestEverySlicedTestRunsInOneSlice(t *testing.T) {
 	}
 }
 
+// slicesScript returns the command that runs tools/slices.sh.
+func slicesScript(t *testing.T, command, slice string) *exec.Cmd {
+	t.Helper()
+	return exec.CommandContext(t.Context(), "sh", filepath.Join(loaded(t).Root, "tools/slices.sh"), command, slice)
+}
+
+// selection returns what a command of tools/slices.sh prints for a slice.
+func selection(t *testing.T, command, slice string) string {
+	t.Helper()
+	out, err := slicesScript(t, command, slice).Output()
+	if err != nil {
+		t.Fatalf("%s %s: %v", command, slice, err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
 func TestASliceSkipsOnlyTheOthers(t *testing.T) {
-	script := filepath.Join(loaded(t).Root, "tools/slices.sh")
 	bySlice := readSlices(t)
 	for chosen := range bySlice {
-		out, err := exec.CommandContext(t.Context(), "sh", script, "skipped", chosen).Output()
-		if err != nil {
-			t.Fatalf("slice %s: %v", chosen, err)
+		plain := strings.NewReplacer("^TestIntegration", "", "^", "", "$", "").Replace(selection(t, "skipped", chosen))
+		for directory := range strings.SplitSeq(selection(t, "skipped-web", chosen), "|") {
+			if directory == "" {
+				t.Fatalf("slice %s: an empty expression skips every web test", chosen)
+			}
+			plain += "|web/" + strings.TrimSuffix(directory, "/test/")
 		}
-		plain := strings.NewReplacer("^TestIntegration", "", "^", "", "$", "").Replace(strings.TrimSpace(string(out)))
 		for slice, names := range bySlice {
 			for _, name := range names {
 				if isSkipped := strings.Contains("|"+plain+"|", "|"+name+"|"); isSkipped == (slice == chosen) {
@@ -96,7 +117,29 @@ func TestASliceSkipsOnlyTheOthers(t *testing.T) {
 			}
 		}
 	}
-	if err := exec.CommandContext(t.Context(), "sh", script, "skipped", "0").Run(); err == nil {
-		t.Error("a slice that does not exist is accepted")
+	for _, command := range []string{"skipped", "skipped-web", "bugs"} {
+		if err := slicesScript(t, command, "0").Run(); err == nil {
+			t.Errorf("%s accepts a slice that does not exist", command)
+		}
+	}
+}
+
+func TestEveryPlantedBugIsInOneSlice(t *testing.T) {
+	slicesOf := map[string]int{}
+	for slice := range readSlices(t) {
+		for number := range strings.SplitSeq(selection(t, "bugs", slice), ",") {
+			slicesOf[number]++
+		}
+	}
+	files, err := filepath.Glob(filepath.Join(loaded(t).Root, "scenarios/bugs/*.txt"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d bug files: %v", len(files), err)
+	}
+	for _, file := range files {
+		prefix, _, _ := strings.Cut(filepath.Base(file), "_")
+		number := strings.TrimLeft(prefix, "0")
+		if slicesOf[number] != 1 {
+			t.Errorf("bug %s is in %d slices", number, slicesOf[number])
+		}
 	}
 }

@@ -12,4 +12,6 @@ playground-build: $(WEB_MODULES) ## build the playground as static files in web/
 	cp -f "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(PLAYGROUND_WASM)/dist/
 	cd web/playground && npm run build
 
-web-test: playground-build
+SKIPS_PLAYGROUND := $(if $(SLICE),$(findstring playground/,$(shell sh tools/slices.sh skipped-web $(SLICE))))
+
+web-test: $(if $(SKIPS_PLAYGROUND),,playground-build)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tapedeck/tapedeck/internal/ports"
@@ -68,6 +69,23 @@ func (c *cluster) franz(options ...kgo.Opt) *kgo.Client {
 
 func (c *cluster) createTopic(name string, partitions int32) {
 	must(kadm.NewClient(c.franz()).CreateTopic(c.context(), partitions, -1, nil, name))
+}
+
+// endOffsets returns the ends of a topic's partitions. A node that has just started or resumed names no leader until
+// it hears from its peers, and kadm, unlike producers and consumers, does not retry then.
+func (c *cluster) endOffsets(topic string) (ends kadm.ListedOffsets) {
+	c.t.Helper()
+	check(c.t, c.Await(c.context(), stepTimeout, func(ctx context.Context) (err error) {
+		cl := c.franz() // a new client for each attempt, because it caches the metadata
+		defer cl.Close()
+		ends, err = kadm.NewClient(cl).ListEndOffsets(ctx, topic)
+		err = errors.Join(err, ends.Error())
+		if !errors.Is(err, kerr.LeaderNotAvailable) {
+			check(c.t, err)
+		}
+		return err
+	}))
+	return ends
 }
 
 // consume reads the first count records of a topic.

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -185,8 +184,7 @@ func TestIntegrationFranzGoSurvivesKills(t *testing.T) {
 
 func (r *recorder) checkHistory(count int) {
 	final := checker.Final{Logs: make([]checker.FinalLog, killPartitions)}
-	ends := must(kadm.NewClient(r.franz()).ListEndOffsets(r.context(), "t"))
-	check(r.t, ends.Error())
+	ends := r.endOffsets("t")
 	stored := 0
 	for p := range final.Logs {
 		end := ends["t"][int32(p)].Offset

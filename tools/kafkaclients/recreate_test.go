@@ -33,7 +33,7 @@ func TestIntegrationConsumersNoticeARecreatedTopic(t *testing.T) {
 			c := start(t, false)
 			admin := kadm.NewClient(c.franz())
 			c.createTopic("matrix", partitions)
-			ends := must(admin.ListEndOffsets(c.context(), "matrix"))
+			ends := c.endOffsets("matrix")
 			check(t, admin.CommitAllOffsets(c.context(), "dynamic", ends.Offsets()))
 
 			log := must(os.Create(filepath.Join(t.TempDir(), "log")))

@@ -18,7 +18,7 @@ import (
 func (c *cluster) expectLog(topic, want string) {
 	c.t.Helper()
 	check(c.t, c.franz().ProduceSync(c.context(), &kgo.Record{Topic: topic, Value: []byte("end")}).FirstErr())
-	ends := must(kadm.NewClient(c.franz()).ListEndOffsets(c.context(), topic))
+	ends := c.endOffsets(topic)
 	var values []string
 	for _, r := range c.consume(topic, int(ends[topic][0].Offset)) {
 		values = append(values, string(r.Value))

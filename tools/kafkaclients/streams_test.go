@@ -21,8 +21,7 @@ func (c *cluster) readToEnd(topic string) (records []*kgo.Record, offsets int) {
 	cl := c.franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer cl.Close()
 	ctx := c.context()
-	ends := must(kadm.NewClient(cl).ListEndOffsets(ctx, topic))
-	check(c.t, ends.Error())
+	ends := c.endOffsets(topic)
 	unread := map[int32]int64{}
 	ends.Each(func(end kadm.ListedOffset) {
 		if offsets += int(end.Offset); end.Offset > 0 {

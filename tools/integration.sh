@@ -35,9 +35,11 @@ nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "^($computing)\$" -s
 	-count 1 -timeout 50m $computing_packages &
 background=$!
 
-# These tests wait, for three minutes and for under one, and need nothing else installed.
-idle='TestIntegration(IdleStream|ProgressSample)'
-run_idle() { exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "^$idle\$" -count 1 -timeout 30m .; }
+# These tests mostly sleep, for up to eight minutes, and need nothing else installed.
+idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45s'
+run_idle() {
+	exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "$idle" -skip "$skipped" -count 1 -timeout 30m .
+}
 run_idle tools/progresstest &
 sample=$!
 run_idle tools/pubsubtest &
@@ -50,7 +52,7 @@ for package in $packages; do
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
 			"${GO:-go}" test -tags integration -vet=off -run "^(TestIntegration.*|$slow_processes)\$" \
-				-skip "^($computing|$idle)\$|$skipped" -count 1 -timeout 50m .
+				-skip "^($computing)\$|$idle|$skipped" -count 1 -timeout 50m .
 	) || status=1
 done
 wait "$background" || status=1

@@ -24,9 +24,13 @@ slow_processes=$(alternatives \
 
 slow_tests="$slow_computing|$slow_processes"
 
-# These packages test the test tools and benchmarks, and take long to compile. make test skips them as a whole.
+# make test skips these packages as a whole, because they take long to compile and run. The first test the test tools
+# and benchmarks.
 slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
 	./tools/lint ./tools/mutate/...'
+# The others run whole clusters, to test the listeners, permissions, apply and the simulation of applications.
+slow_packages="$slow_packages ./cmd/internal/apply ./internal/pubsub ./node/live/internal/authtest
+	./node/live/internal/grouplag ./node/live/internal/kafkaapi ./node/live/internal/pushtest ./sim/apptest"
 
 # The tests with the build tag integration that only compute.
 integration_computing="TestIntegration($(alternatives \

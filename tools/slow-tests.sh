@@ -24,11 +24,11 @@ slow_processes=$(alternatives \
 
 slow_tests="$slow_computing|$slow_processes"
 
-# make test skips these packages as a whole, because they take long to compile and run. The first test the test tools
-# and benchmarks.
+# make test skips these packages as a whole, because they take long to compile and run.
+# Tests of the test tools and benchmarks:
 slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
 	./tools/lint ./tools/mutate/...'
-# The others run whole clusters, to test the listeners, permissions, apply and the simulation of applications.
+# Tests that run whole clusters:
 slow_packages="$slow_packages ./cmd/internal/apply ./internal/pubsub ./node/live/internal/authtest
 	./node/live/internal/grouplag ./node/live/internal/kafkaapi ./node/live/internal/pushtest ./sim/apptest"
 

@@ -35,7 +35,7 @@ nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "^($computing)\$" -s
 	-count 1 -timeout 50m $computing_packages &
 background=$!
 
-# These tests mostly sleep, for up to eight minutes, and need nothing else installed.
+# These tests mostly sleep, for up to nine minutes, and need nothing else installed.
 idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45s'
 run_idle() {
 	exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "$idle" -skip "$skipped" -count 1 -timeout 30m .

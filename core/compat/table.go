@@ -52,7 +52,7 @@ var table = [...]struct {
 	known []numbers
 }{
 	Identity: {"IDENTITY format", []numbers{
-		{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6}, {9, 9, V7},
+		{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6}, {9, 9, V7}, {10, 10, V8},
 	}},
 	Manifest:        {"MANIFEST format", []numbers{{1, 1, V1}}},
 	Checkpoint:      {"checkpoint format", []numbers{{2, 2, V1}}},
@@ -70,7 +70,7 @@ var table = [...]struct {
 
 	// Every cluster version has its own packet format; see package core/internal/upgrade.
 	Packet: {"packet format", []numbers{
-		{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}, {10, 10, V6}, {11, 11, V7},
+		{5, 5, V1}, {6, 6, V2}, {7, 7, V3}, {8, 8, V4}, {9, 9, V5}, {10, 10, V6}, {11, 11, V7}, {12, 12, V8},
 	}},
 	// Item 8 follows a hello in every version. Version 1 nodes ignore it.
 	PacketItem: {"packet item", []numbers{{1, 8, V1}, {9, 11, V5}, {12, 14, V6}}},
@@ -116,7 +116,7 @@ var table = [...]struct {
 
 	MetaCommand: {"metadata command format", []numbers{{1, 1, V1}}},
 	MetaSnapshot: {"metadata snapshot format", []numbers{
-		{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6}, {9, 9, V7},
+		{3, 3, V1}, {4, 4, V2}, {5, 5, V3}, {6, 6, V4}, {7, 7, V5}, {8, 8, V6}, {9, 9, V7}, {10, 10, V8},
 	}},
 
 	PartitionCommand: {"partition command format", []numbers{{1, 1, V1}}},

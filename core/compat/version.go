@@ -18,19 +18,7 @@ import "github.com/tapedeck/tapedeck/core/model"
 // Version is a cluster version: the set of formats and features that a cluster may use.
 type Version uint32
 
-// Cluster versions. docs/reference/cluster-versions.md lists their features. These internal changes come on top:
-//
-//   - V2: redelivery is up to a second sooner, and metadata no longer grows with every segment.
-//   - V3: a small pull reads only the messages that it needs from another node. A leader checks its followers' disk
-//     space for each batch, and not only its own.
-//   - V4: an idle partition sends a heartbeat every 2.4 seconds instead of every 300 ms.
-//   - V5: a node waits for messages with one call per leader, instead of one open read per partition. A start skips
-//     the part of each open segment that the last checkpoint covers.
-//   - V6: idle partitions send nothing. Ordered pull responses have continuations. Without them, clients pull again
-//     from the cursors after a nack or a rebalance, which repeats messages on the network. A named member, or one
-//     that has ever abandoned a pull, also does so at each gap in the offsets.
-//   - V7: a pull with detached leases states its kind of consumer. A failover does not shorten a tombstone's
-//     retention.
+// Cluster versions. Release 0.N.0 introduced version N.
 const (
 	V1 Version = 1
 	V2 Version = 2
@@ -39,10 +27,15 @@ const (
 	V5 Version = 5
 	V6 Version = 6
 	V7 Version = 7
+	V8 Version = 8
 )
 
+// Floor is the lowest cluster version at which a node runs. It reads what the lower ones stored, and originates
+// nothing in their formats.
+const Floor = V7
+
 // Latest returns the highest cluster version that this release supports.
-func Latest() Version { return V7 }
+func Latest() Version { return V8 }
 
 // Active returns the cluster version recorded in a catalog. It returns V1 for a nil
 // catalog and for one without a ClusterVersion method. A node's catalog can lag behind

@@ -10,7 +10,7 @@ import (
 )
 
 // Number is the release of this source tree. tools/dist.sh reads this line.
-const Number = "0.7.0"
+const Number = "0.8.0"
 
 // commitDigits is the length of a commit in a Go pseudo-version.
 const commitDigits = 12

@@ -1,5 +1,5 @@
 /** The version in package.json. */
-export const version = "0.7.0";
+export const version = "0.8.0";
 
 const isBrowser = "document" in globalThis || "WorkerGlobalScope" in globalThis;
 

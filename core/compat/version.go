@@ -37,6 +37,9 @@ const Floor = V7
 // Latest returns the highest cluster version that this release supports.
 func Latest() Version { return V8 }
 
+// Runs reports whether this release can run a cluster at version v.
+func (v Version) Runs() bool { return Floor <= v && v <= Latest() }
+
 // Active returns the cluster version recorded in a catalog. It returns V1 for a nil
 // catalog and for one without a ClusterVersion method. A node's catalog can lag behind
 // the cluster, so use the result only to decide what to propose or send.

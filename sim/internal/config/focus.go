@@ -253,9 +253,9 @@ func (f *focused) restore() {
 }
 
 func (f *focused) upgrade() {
-	f.Operator.Upgrade = UpgradeOptions{From: compat.V1 + compat.Version(f.s.IntN(int(compat.Latest()-compat.V1))),
+	f.Operator.Upgrade = UpgradeOptions{From: compat.Floor,
 		Install: f.between(400, 1500), Finalize: random.Pick(f.s, 0, time.Second/2, time.Second),
-		Stepwise: random.Pick[uint32](f.s, 0, 0, 1), Interrupt: random.Pick[random.Rate](f.s, 0, 4000)}
+		Interrupt: random.Pick[random.Rate](f.s, 0, 4000)}
 }
 
 // topics changes the catalog under the clients.

@@ -133,7 +133,7 @@ func (o *Options) operatorKnobs() []Knob {
 		durationKnob("free_space", &p.FreeSpace), durationKnob("replace", &p.Replace),
 		numberKnob("wrong_store", &p.WrongStore),
 		durationKnob("install", &p.Upgrade.Install), durationKnob("finalize", &p.Upgrade.Finalize),
-		numberKnob("interrupt", &p.Upgrade.Interrupt), numberKnob("stepwise", &p.Upgrade.Stepwise)}
+		numberKnob("interrupt", &p.Upgrade.Interrupt)}
 }
 
 // choiceKnobs are the sites of core/choice, with one in how many takes the rare way.

@@ -68,11 +68,10 @@ type UpgradeOptions struct {
 	From      compat.Version // the release that nodes start with, including those added later
 	Install   time.Duration  // mean time between upgrades or rollbacks of one node; 0: never
 	Finalize  time.Duration  // mean time between `cluster upgrade` commands; 0: the cluster stays mixed
-	Stepwise  uint32         // 1: the operator finalizes each release before installing the next
 	Interrupt random.Rate    // probability of a fault right after a finalization step
 }
 
-// drawUpgrade starts a sixth of the seeds on an outdated release, most often the oldest or the previous one.
+// drawUpgrade starts a sixth of the seeds on the previous release.
 func drawUpgrade(s *random.Stream, o *Options) {
 	u := UpgradeOptions{Install: s.Between(time.Second, 5*time.Second),
 		Finalize:  random.Pick(s, 0, time.Second, time.Second, 4*time.Second),
@@ -80,8 +79,6 @@ func drawUpgrade(s *random.Stream, o *Options) {
 	if s.IntN(6) != 0 {
 		return
 	}
-	anyOutdated := compat.V1 + compat.Version(s.IntN(int(compat.Latest()-compat.V1)))
-	u.From = random.Pick(s, compat.V1, compat.Latest()-1, anyOutdated, anyOutdated)
-	u.Stepwise = random.Pick[uint32](s, 0, 0, 1)
+	u.From = compat.Floor
 	o.Operator.Upgrade = u
 }

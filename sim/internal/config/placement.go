@@ -8,7 +8,7 @@ import (
 
 // PlacementOptions configure the reconciler and the operator's use of it.
 type PlacementOptions struct {
-	RepairAfter time.Duration // 0: the cluster keeps version 1 placement
+	RepairAfter time.Duration // 0: the cluster runs without the reconciler
 	Racks       int           // assigned to the nodes in turn; 0: none
 	CopyRate    uint64        // bytes per second; 0: no limit
 	Resize      time.Duration // mean time between changes of a replication factor; 0: never

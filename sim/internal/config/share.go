@@ -1,7 +1,6 @@
 package config
 
 import (
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -17,8 +16,7 @@ const (
 const shareEvery = 10
 
 func drawShareGroup(s *random.Stream, o *Options) {
-	lacksGroupRules := o.Load.Secured > 0 && o.Operator.Upgrade.From == compat.V2
-	if s.IntN(shareEvery) > 0 || lacksGroupRules {
+	if s.IntN(shareEvery) > 0 {
 		return
 	}
 	o.Load.Share = random.Pick(s, 1, 2, 2, 3)

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -58,10 +57,7 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 	if s.IntN(5) == 0 {
 		drawRedrive(s, o)
 	}
-	// The policy is created first. Version 1 has none, and version 2 no rules for groups.
-	from := o.Operator.Upgrade.From
-	hasPolicy := from != compat.V1 && (from != compat.V2 || l.Group == 0)
-	if s.IntN(5) == 0 && hasPolicy {
+	if s.IntN(5) == 0 {
 		l.Secured = random.Pick(s, SecuredByRules, SecuredWithQuotas)
 	}
 	l.Lookups = random.Pick(s, 0, 0, 0, 0, 1, 2)

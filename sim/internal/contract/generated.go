@@ -18,10 +18,7 @@ import (
 // must hold, and no request may end in an internal error.
 func generatedUnderFaults(c *cluster) {
 	const steps = 200
-	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest())))
-	if c.rand.IntN(3) == 0 {
-		from = compat.Latest() // the newest features are refused otherwise
-	}
+	from := random.Pick(c.rand, compat.Floor, compat.Latest())
 	c.options.Operator.Upgrade.From, c.options.Objects.Latency = from, random.Pick(c.rand, 0, 2*time.Millisecond)
 	// No exact response is expected, so the seed's remaining settings apply too.
 	seed := &c.parent.Opts
@@ -29,7 +26,7 @@ func generatedUnderFaults(c *cluster) {
 	c.create()
 	c.startNodes()
 	g := generator.New(c.rand, c.anyMode(), world.Compress)
-	for created := false; !created; { // an older version refuses some settings
+	for created := false; !created; { // the drawn limits can refuse a request
 		for _, q := range g.Setup(c.Nodes[0].Now().Wall) {
 			if r := c.try(q); r.err == nil {
 				g.Observe(q, r.result)

@@ -34,7 +34,7 @@ func nodeLiveness(c *cluster) {
 	c.options.Timing.Heartbeat, c.options.Timing.Election = livenessTimeout/4, livenessTimeout
 	c.options.Harm.MixedSettings = 0
 	c.options.Limits.InflightBytes = 0 // under a drawn limit, a few elections would count as a load that saturates a disk
-	c.options.Operator.Upgrade.From = random.Pick(c.rand, 0, 0, compat.V3, compat.V5)
+	c.options.Operator.Upgrade.From = random.Pick(c.rand, 0, 0, compat.Floor)
 	c.start(livenessPartitions)
 	if c.options.Operator.Upgrade.From != 0 {
 		r.upgrade()

@@ -64,7 +64,7 @@ func (c *cluster) wrongPeers() {
 }
 
 func (c *cluster) oldRelease() {
-	from := compat.V1 + compat.Version(c.rand.IntN(int(compat.Latest()-compat.V1)))
+	const from = compat.Floor
 	c.options.Operator.Upgrade.From = from
 	c.create()
 	c.Nodes[c.rand.IntN(2)].Release = compat.Latest()

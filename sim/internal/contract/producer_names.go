@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
@@ -18,26 +17,9 @@ import (
 type namesRun struct {
 	*cluster
 	limit     int // of names
-	libraries []*libraryProducer
+	libraries []*session.Producer
 	batches   int          // in partition 0
 	next      model.Offset // of partition 1
-}
-
-// libraryProducer is a session whose requests can reach nodes before 0.7.0.
-type libraryProducer struct {
-	*session.Producer
-	run *namesRun
-}
-
-// Poll leaves out the field that those nodes ignore.
-func (p *libraryProducer) Poll(now model.Mono) []session.Send {
-	sends := p.Producer.Poll(now)
-	for _, send := range sends {
-		if q, ok := send.Call.(*call.OpenProducerCall); ok && len(p.run.Outdated()) > 0 {
-			q.Anonymous = q.Anonymous && p.run.anyNode().Release == compat.Latest()
-		}
-	}
-	return sends
 }
 
 // numberedProducer counts its batches itself.
@@ -49,14 +31,8 @@ type numberedProducer struct {
 
 func producerNames(c *cluster) {
 	r := &namesRun{cluster: c, limit: 12 + c.rand.IntN(12)}
-	from := random.Pick(c.rand, compat.Latest(), compat.V1+compat.Version(c.rand.IntN(int(compat.V6))))
-	c.options.Operator.Upgrade.From = from
 	c.options.Limits.MaxProducerNames, c.options.Limits.MaxProducers = r.limit, 6
 	c.start(2)
-	if from < compat.Latest() {
-		r.olderNodes()
-		r.upgrade()
-	}
 	random.Pick(c.rand, r.randomNamesGoFirst, r.unusedNamesGoNext)()
 	random.Pick(c.rand, r.idleProducerKeepsItsLastBatches, r.fenceOutlastsItsProducer)()
 }
@@ -111,12 +87,12 @@ func (r *namesRun) startLibrary() {
 	if r.rand.IntN(3) == 0 {
 		o.Name, o.Anonymous = r.chosenName(), false
 	}
-	p := &libraryProducer{session.NewProducer(o), r}
+	p := session.NewProducer(o)
 	r.libraries = append(r.libraries, p)
 	r.publishes(p)
 }
 
-func (r *namesRun) outcomeOf(p *libraryProducer) session.Outcome {
+func (r *namesRun) outcomeOf(p *session.Producer) session.Outcome {
 	if err := p.AddTo(r.now(), 1, batch.Message{}, 0); err != nil {
 		return session.Outcome{Err: err}
 	}
@@ -124,7 +100,7 @@ func (r *namesRun) outcomeOf(p *libraryProducer) session.Outcome {
 	return p.Outcomes()[0]
 }
 
-func (r *namesRun) publishes(p *libraryProducer) {
+func (r *namesRun) publishes(p *session.Producer) {
 	got := r.outcomeOf(p)
 	r.require(got.Err == nil, "a running producer fails: %v", got.Err)
 	r.equal("offset of a running producer's message", got.Offset, r.next)
@@ -141,32 +117,6 @@ func (r *namesRun) outage() {
 		r.next++
 		r.publishes(p)
 	}
-}
-
-// olderNodes passes the limit of an older cluster version, with some nodes of the latest release.
-func (r *namesRun) olderNodes() {
-	for _, n := range r.Nodes {
-		if r.rand.IntN(3) == 0 {
-			n.Release = compat.Latest()
-			r.restart(n)
-		}
-	}
-	r.startLibrary()
-	older := r.open(r.randomName())
-	r.send(older)
-	r.flood(r.randomName)
-	r.stored(numbered(older.OpenProducerCallResult, 0), older.offsets[0], true)
-	r.send(older)
-	r.outage()
-}
-
-func (r *namesRun) upgrade() {
-	for _, n := range r.Outdated() {
-		n.Release = compat.Latest()
-		r.restart(n)
-	}
-	r.Versions.Requested = true
-	r.eventually("the upgrade", func() bool { return r.try(&call.UpgradeCluster{}).err == nil })
 }
 
 // randomNamesGoFirst fills the catalog with the names of older clients.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/node"
@@ -16,27 +15,22 @@ import (
 // rangeLimitMessages is enough for acks in random order to need many times the ranges that are allowed.
 const rangeLimitMessages = 48
 
-// acksAtTheRangeLimit acks in random order, with the whole acks of cluster version 3 and the partial ones of 4.
+// acksAtTheRangeLimit acks in random order.
 func (c *cluster) acksAtTheRangeLimit() {
-	defer func(from compat.Version) { c.options.Operator.Upgrade.From = from }(c.options.Operator.Upgrade.From)
-	for _, version := range []compat.Version{compat.V3, compat.V4} {
-		limit := 1 + c.rand.IntN(3)
-		c.options.Operator.Upgrade.From = version
-		c.start(1, func(n *node.Config) { n.Core.Limits.MaxAhead = limit })
-		c.equal("cluster version", c.status(c.anyNode()).ClusterVersion, version)
-		messages := make([]batch.Message, rangeLimitMessages)
-		for i := range messages {
-			messages[i].Key = random.Pick(c.rand, nil, []byte("a"), []byte("b"), []byte("c"))
-		}
-		c.must(publishTo(0, messages...))
-		c.repeatAcks(settings{Mode: c.anyMode()}, messages, version, limit)
-		c.repeatAcks(settings{Mode: model.ModeShared, KeyOrdered: true}, messages, version, limit)
-		c.sessionPassesTheRangeLimit()
+	limit := 1 + c.rand.IntN(3)
+	c.start(1, func(n *node.Config) { n.Core.Limits.MaxAhead = limit })
+	messages := make([]batch.Message, rangeLimitMessages)
+	for i := range messages {
+		messages[i].Key = random.Pick(c.rand, nil, []byte("a"), []byte("b"), []byte("c"))
 	}
+	c.must(publishTo(0, messages...))
+	c.repeatAcks(settings{Mode: c.anyMode()}, messages, limit)
+	c.repeatAcks(settings{Mode: model.ModeShared, KeyOrdered: true}, messages, limit)
+	c.sessionPassesTheRangeLimit()
 }
 
 // repeatAcks repeats fixed batches of acks, and compares the cursor after each with a set of acked offsets.
-func (c *cluster) repeatAcks(s settings, messages []batch.Message, version compat.Version, limit int) {
+func (c *cluster) repeatAcks(s settings, messages []batch.Message, limit int) {
 	s.SessionTimeout = time.Minute
 	c.subscribeExactly("s", s)
 	keys := make([]string, len(messages))
@@ -55,7 +49,7 @@ func (c *cluster) repeatAcks(s settings, messages []batch.Message, version compa
 	for len(batches) > 0 {
 		before := acked.cursor()
 		batches = slices.DeleteFunc(batches, func(offsets positions) bool {
-			complete := acked.ack(offsets, keys, limit, version)
+			complete := acked.ack(offsets, keys, limit)
 			q := &call.Ack{Subscription: sub, Member: "m", Generation: m.last.Generation, Offsets: offsets}
 			if complete {
 				c.must(q)
@@ -65,10 +59,7 @@ func (c *cluster) repeatAcks(s settings, messages []batch.Message, version compa
 			c.equal("cursor", c.subscription().Partitions[0].Cursor, acked.cursor())
 			return complete
 		})
-		if acked.cursor() == before {
-			c.require(version < compat.V4, "repeated acks leave the cursor at %d", before)
-			break
-		}
+		c.require(acked.cursor() > before, "repeated acks leave the cursor at %d", before)
 	}
 	c.admin(&call.DeleteSubscription{Subscription: sub})
 }
@@ -106,14 +97,11 @@ func (s ackedSet) add(offsets positions, limit int) bool {
 	return true
 }
 
-// ack reports whether all offsets are acked. If they do not fit together, version 4 takes
+// ack reports whether all offsets are acked. If they do not fit together, it takes
 // each run of consecutive offsets that fits, in ascending order. keys has the ordering key of each offset, or "".
-func (s ackedSet) ack(offsets positions, keys []string, limit int, version compat.Version) (complete bool) {
+func (s ackedSet) ack(offsets positions, keys []string, limit int) (complete bool) {
 	if s.add(offsets, limit) {
 		return true
-	}
-	if version < compat.V4 {
-		return false
 	}
 	var run positions
 	refusedKeys := map[string]bool{}

@@ -94,7 +94,7 @@ func (d *disaster) build() {
 		d.options.Nodes = 5
 	}
 	// A cluster without a quorum cannot finalize an upgrade.
-	d.options.Operator.Upgrade.From = random.Pick(d.rand, compat.V5, compat.V6, compat.Latest(), compat.Latest())
+	d.options.Operator.Upgrade.From = random.Pick(d.rand, compat.Floor, compat.Latest())
 	d.options.Operator.Placement.RepairAfter = time.Hour
 	d.options.Objects.Latency = random.Pick(d.rand, 0, 10*time.Millisecond)
 	d.options.Limits.SegmentBytes = random.Pick[int64](d.rand, 0, 200, 200)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -60,7 +59,7 @@ func (d *disaster) checkAccess() {
 	catalog := d.LeaderOf(model.MetaGroup).Host.Shard().Catalog()
 	isInBackup := d.access.isInBackup && d.Objects.Store != nil && !d.withoutStore
 	if at := d.access.revokedAt; at != 0 && works("revoked") {
-		d.require(!isInBackup || compat.Active(catalog) < compat.V6, "a revoked token works, although the backup knows")
+		d.require(!isInBackup, "a revoked token works, although the backup knows")
 		d.checkWarning("the revocation of a token", at)
 	}
 	subscription, _ := catalog.Subscription(hook)

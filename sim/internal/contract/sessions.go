@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/session"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -91,9 +90,7 @@ func producerOutcomes(c *cluster) {
 	c.equal("outcome after a timeout", c.outcome(p, 0, 1), session.Outcome{Offset: model.Offset(len(stored) + 2)})
 	if !o.NoProducer {
 		c.must(&call.OpenProducerCall{Name: o.Name, Fence: true, Topic: "t"})
-		if c.status(c.anyNode()).ClusterVersion >= compat.V7 {
-			outlastOutage(c, p, session.NewProducer(o))
-		}
+		outlastOutage(c, p, session.NewProducer(o))
 		c.failed("replaced producer", c.outcome(p, 0, 1).Err, model.ReasonFenced)
 		c.failed("later message", c.outcome(p, 1, 1).Err, model.ReasonFenced)
 		ready, err := p.Ready()

@@ -37,7 +37,7 @@ func (m *Nemesis) CarryOut(k *config.Strike) (mend func()) {
 			n.Stop(func() { n.StartIn(k.For) })
 		}
 	case config.StrikeDowngrade:
-		n.SwitchRelease(m.w.OlderRelease(m.w.Versions.Faults), m.w.Versions.Faults)
+		n.SwitchRelease(m.w.OlderRelease(), m.w.Versions.Faults)
 	case config.StrikePause:
 		n.Pause()
 		return n.Resume

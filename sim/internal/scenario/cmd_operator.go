@@ -82,19 +82,19 @@ func (s *scenario) upgrade(c *command) {
 // release reads the version= argument: the highest cluster version that a node's release supports.
 func (c *command) release(otherwise compat.Version) compat.Version {
 	v := c.num("version", uint64(otherwise))
-	if v < uint64(compat.V1) || v > uint64(compat.Latest()) {
-		c.fail("version=%d is out of range; use %d to %d", v, compat.V1, compat.Latest())
+	if !compat.Version(v).Runs() {
+		c.fail("version=%d is out of range; this release runs cluster versions %d and %d", v, compat.Floor, compat.Latest())
 	}
 	return compat.Version(v)
 }
 
-// defaultRelease is the release of a cluster command without version=. The output of a file
-// that upgrades or switches releases must not change with each release, so it starts at version 2.
+// defaultRelease is the release of a cluster command without version=. A file that upgrades or switches
+// releases starts at the previous one.
 func defaultRelease(blocks []block) compat.Version {
 	for _, b := range blocks {
 		for _, c := range b.commands {
 			if c.name == "upgrade" || c.name == "restart" && c.has("version") {
-				return compat.V2
+				return compat.Floor
 			}
 		}
 	}

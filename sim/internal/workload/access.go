@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -57,17 +56,13 @@ func (o *operator) addTenant(s *random.Stream) func() {
 		t.request, t.denied = firstJoin(name), firstJoin("other")
 	}
 	t.deniedCaller = t.caller
-	needsVersion6 := s.IntN(2) == 0
-	if needsVersion6 {
+	if s.IntN(2) == 0 {
 		random.Pick(s, t.grantToGroup, t.grantAsKafkaACL)(&rule)
 	}
 	revocation := random.Pick(s, auth.Change{Op: auth.RevokeToken, TokenID: t.caller.Token.ID()},
 		auth.Change{Op: auth.RevokePermission, Rule: rule})
 	t.change(auth.Change{Op: auth.CreateToken, Token: auth.Token{Hash: t.caller.Token, Principal: name}}, func() {
 		t.change(auth.Change{Op: auth.GrantPermission, Rule: rule}, func() {
-			if needsVersion6 && w.Versions.Allowed < compat.V6 {
-				w.Violate(world.FeatureGated, "the rule %q was accepted at cluster version %d", rule, w.Versions.Allowed)
-			}
 			t.use()
 			for range 20 {
 				w.Loop.After(s.Between(0, 6*time.Second), t.use)

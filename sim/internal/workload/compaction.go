@@ -79,7 +79,6 @@ func (k *compactionLoad) setPolicy(compact bool) {
 	k.busy = true
 	k.Ask(q, 3*time.Second, func(_ call.ClientResult, err *model.Error) {
 		if err == nil {
-			k.run.checkVersion3("a cleanup policy")
 			k.busy, k.active = false, compact
 			return
 		}
@@ -97,9 +96,6 @@ func (r *Runner) awaitCompacted() string {
 		return ""
 	}
 	defer func() { k.dead = true }()
-	if !r.hasVersion3() {
-		return ""
-	}
 	stuck := r.awaitCompaction(k.backlog)
 	if r.World.LacksGoodClocks() {
 		return ""
@@ -111,7 +107,7 @@ func (r *Runner) awaitCompacted() string {
 // which are too young for it.
 func (r *Runner) compactUnderWrites() string {
 	k := r.compaction
-	if k == nil || r.World.Opts.Load.MinLag == 0 || !r.hasVersion3() || r.World.LacksGoodClocks() {
+	if k == nil || r.World.Opts.Load.MinLag == 0 || r.World.LacksGoodClocks() {
 		return ""
 	}
 	writer := r.NewClient("steady writer")

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -59,7 +58,7 @@ func (r *Runner) startGroup() {
 		g.lateRequests = s
 	}
 	g.watchCommits()
-	g.awaitUpgrade()
+	g.startClients()
 }
 
 // mayConvert reports whether any process may use the consumer protocol. Members then have epochs of their own.
@@ -67,16 +66,14 @@ func (g *groupLoad) mayConvert() bool {
 	return g.run.World.Opts.Load.GroupProtocol != config.ClassicProtocol
 }
 
-// awaitUpgrade starts the clients once the cluster version allows groups, which may be never.
-func (g *groupLoad) awaitUpgrade() {
-	c, w := g.admin, g.run.World
+// startClients starts the clients once the group's coordinator responds.
+func (g *groupLoad) startClients() {
+	c := g.admin
 	g.ask(c, &call.GetGroup{GroupRef: g.ref}, func(result call.ClientResult, err *model.Error) {
 		switch {
 		case g.finished:
 		case described(result, err) == nil:
-			c.later(300*time.Millisecond, g.awaitUpgrade)
-		case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V3:
-			w.Violate(world.FeatureGated, "a consumer group was read at cluster version %d", w.Versions.Allowed)
+			c.later(300*time.Millisecond, g.startClients)
 		default:
 			for slot := range g.members {
 				g.instances = append(g.instances, random.Pick(c.rand, "", fmt.Sprint("instance", slot)))
@@ -207,9 +204,6 @@ func (r *Runner) drainGroup() (stuck string) {
 		return ""
 	}
 	defer func() { g.finished = true; g.offsets.check(r.World) }()
-	if r.World.Opts.Operator.Upgrade.From != 0 && r.World.Versions.Acknowledged < compat.V3 {
-		return ""
-	}
 	if stuck = g.await(g.unsettled); stuck != "" {
 		return stuck
 	}

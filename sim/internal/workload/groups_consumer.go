@@ -166,9 +166,6 @@ func (l *heartbeatLoop) accept(a *call.ConsumerAssignment, sent time.Duration) {
 func (l *heartbeatLoop) fail(err *model.Error) {
 	g := l.group
 	switch code := kafka.GroupCode(err); {
-	case needsUpgrade(err): // like franz-go
-		l.loop, l.ref.Member, l.ref.Generation = nil, "", -1
-		l.after(0, l.join)
 	case code == kafka.UnknownMemberID || code == kafka.FencedMemberEpoch:
 		l.checkRemoval(err)
 		l.rejoin()
@@ -178,11 +175,6 @@ func (l *heartbeatLoop) fail(err *model.Error) {
 	default:
 		l.retry()
 	}
-}
-
-// needsUpgrade reports whether the cluster version lacks a call.
-func needsUpgrade(err *model.Error) bool {
-	return err != nil && err.Code == model.FailedPrecondition && err.Reason == ""
 }
 
 // checkRemoval requires a reason for the loss of a membership. A fiftieth allows for clock drift.

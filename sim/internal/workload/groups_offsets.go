@@ -11,7 +11,6 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -97,7 +96,7 @@ func (k *offsetChecker) invoke(g *groupLoad, q call.Client) world.Answer {
 			} else {
 				o.Metadata = strconv.Itoa(k.count)
 			}
-			if !q.Delete && w.Versions.Acknowledged >= compat.V5 {
+			if !q.Delete {
 				o.Epoch = call.CommittedEpoch(k.count % 4)
 			}
 			op.GroupOffset, op.sender = *o, q.GroupMemberRef

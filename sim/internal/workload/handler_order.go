@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
 )
@@ -21,8 +20,7 @@ type finishedCall struct {
 // member's; see world.MemberWithoutHandover.
 func (c *Client) noteUnguarded(q call.Client, result call.ClientResult) {
 	pulled, ok := result.(*call.PullResult)
-	beganAtVersion5 := cmp.Or(c.run.World.Opts.Operator.Upgrade.From, compat.Latest()) >= compat.V5
-	if !ok || pulled == nil || (c.hasHandovers && beganAtVersion5) {
+	if !ok || pulled == nil || c.hasHandovers {
 		return
 	}
 	for _, r := range pulled.Ranges {

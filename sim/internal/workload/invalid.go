@@ -65,14 +65,12 @@ func (k *invalidLoad) send(q invalidRequest) {
 	at := random.Pick(k.rand, w.Nodes...)
 	w.Call(at, k.name, q.call, 2*time.Second, func(_ call.ClientResult, err *model.Error) {
 		w.CheckError(q.call, err)
-		startedAtOldVersion := w.Opts.Operator.Upgrade.From != 0
 		switch {
 		case err == nil:
 			w.Violate(invalidRefused, "%s accepted a %T; want %v %s", at.ID, q.call, q.code, q.field)
 		case err.Code == q.code && strings.HasPrefix(err.Field, q.field):
 			w.Probe(probeInvalidRefused)
 		case err.Retryable():
-		case err.Code == model.FailedPrecondition && startedAtOldVersion: // it lacks the feature
 		default:
 			w.Violate(invalidRefused, "%s refused a %T with %v; want %v %s", at.ID, q.call, err, q.code, q.field)
 		}

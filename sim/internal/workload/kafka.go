@@ -58,7 +58,6 @@ func (r *Runner) startKafka(every time.Duration) {
 			case err != nil:
 				c.later(300*time.Millisecond, register)
 			default:
-				r.checkVersion3("a Kafka broker")
 				every = min(every, 200*time.Millisecond)
 				k.startProducer("kafka-idempotent", true, every)
 				k.startProducer("kafka-plain", false, every)

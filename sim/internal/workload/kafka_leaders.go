@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -121,7 +120,7 @@ func (c *kafkaRouter) wrongLeader(lost *world.Node) string {
 		return why
 	}
 	t, exists := catalog.Topic(c.topic)
-	if !exists || compat.Active(catalog) < compat.V5 {
+	if !exists {
 		return ""
 	}
 	working := map[int32]model.NodeID{}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -125,11 +124,7 @@ func (r *Runner) startTimestampSwitcher(topic string) {
 	c.repeat(r.paced(2*time.Second), func() {
 		settings := model.TopicSettings{TimestampType: random.Pick(c.rand, model.CreateTime, model.LogAppendTime)}
 		update := &call.Admin{Request: &call.UpdateTopic{Name: topic, Settings: settings}}
-		c.Ask(update, time.Second, func(_ call.ClientResult, err *model.Error) {
-			if allowed := r.World.Versions.Allowed; err == nil && allowed < compat.V5 {
-				r.World.Violate(world.FeatureGated, "a timestamp type was accepted at cluster version %d", allowed)
-			}
-		})
+		c.Ask(update, time.Second, func(call.ClientResult, *model.Error) {})
 	})
 }
 

@@ -3,7 +3,6 @@ package workload
 import (
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -40,9 +39,6 @@ func (r *Runner) failMinority() {
 	}
 	catalog, why := w.Catalog()
 	if kind == 0 || kind >= len(minorityProbes) || why != "" || !survivesOne(catalog) {
-		return
-	}
-	if kind == config.MinorityBadLink && compat.Active(catalog) < compat.V7 {
 		return
 	}
 	s := w.Stream("minority")

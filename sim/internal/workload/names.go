@@ -67,7 +67,7 @@ func (r *nameRace) compete(create func(creator string, o call.Options) call.Clie
 	check := func(result call.ClientResult, err *model.Error) {
 		stored := ""
 		if found, _ := result.(*call.LookupResult); err != nil {
-			r.done = true // refused, for example at cluster version 1
+			r.done = true // refused
 		} else if stored = found.Topic.Labels.Get("creator"); lookup.Alias != "" {
 			stored = found.Subscription.Labels.Get("creator")
 		}

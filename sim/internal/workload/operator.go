@@ -57,7 +57,6 @@ func (r *Runner) startOperator() *operator {
 		{"names", p.Names, 0, o.raceForNames},
 		{"install", p.Upgrade.Install, 0, o.install},
 		{"finalize", p.Upgrade.Finalize, 0, o.finalize},
-		{"gated feature", p.Upgrade.Install, 0, o.useGatedFeature},
 	} {
 		if h.every > 0 {
 			o.live(h, r.World.Stream("operator "+h.name))

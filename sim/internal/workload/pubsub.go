@@ -64,7 +64,6 @@ func (r *Runner) startPubSub() {
 	}
 	p := &pubsubLoad{run: r, rand: w.Stream("pubsub"), messages: map[messageInGeneration]*subscribedMessage{}}
 	r.pubsub = p
-	// StuckAfter makes the creation wait for cluster version 6, which buffered leases need.
 	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "pubsub",
 		Settings: model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0,
 			ExactlyOnce: random.Pick(p.rand, 0, model.On), AckDeadline: pubsubLease, SessionTimeout: pubsubLease,

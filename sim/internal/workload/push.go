@@ -47,7 +47,6 @@ func (p *pushLoad) create(q *call.CreateSubscriptionCall) {
 		case err != nil:
 			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
 		default:
-			p.run.checkVersion3("a push subscription")
 			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
 			if w.Stream("push backoff").IntN(2) == 0 {
 				// Only the workers see this copy. With an alias, they back off as for the Pub/Sub API.

@@ -66,7 +66,6 @@ func (l *redriveLoad) request(topic string, p model.Partition) *call.Redrive {
 }
 
 func (l *redriveLoad) checkResult(q *call.Redrive, result *call.RedriveResult) {
-	l.run.checkVersion3("a redrive")
 	if result.Redriven > 0 {
 		l.run.probe(probeRedriven)
 	}
@@ -82,7 +81,7 @@ func (l *redriveLoad) checkResult(q *call.Redrive, result *call.RedriveResult) {
 // drainRedrives requires that redrives pass all letters, and waits until their copies are stored.
 func (r *Runner) drainRedrives(c *Client) string {
 	l := r.redriving
-	if l == nil || !r.hasVersion3() {
+	if l == nil {
 		return ""
 	}
 	for _, i := range l.sources {
@@ -166,7 +165,7 @@ func (l *redriveLoad) recipient(producer model.ProducerID) string {
 // checkRedriven requires one copy in the final logs for each letter that counts as passed, and none for the others.
 func (r *Runner) checkRedriven(c *Client) string {
 	l := r.redriving
-	if l == nil || !r.hasVersion3() {
+	if l == nil {
 		return ""
 	}
 	for _, source := range l.sources {

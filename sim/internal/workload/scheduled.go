@@ -110,7 +110,6 @@ func (s *scheduler) schedule() {
 	s.run.Recorder.Invoke(s.id, released, s.run.partitions(q.Topic))
 	s.busy = true
 	s.run.must(s.Client, q, func(result call.ClientResult) {
-		s.run.checkVersion3("a scheduled message")
 		s.busy = false
 		s.load.acknowledge(models, result.(*call.ScheduleResult))
 	})
@@ -209,10 +208,6 @@ func (r *Runner) listScheduled(c *Client, topic string) (ids []string, first *ca
 func (r *Runner) drainScheduled(c *Client) string {
 	l := r.scheduling
 	if l == nil {
-		return ""
-	}
-	if !r.hasVersion3() {
-		l.stop()
 		return ""
 	}
 	// Wrong clocks may have been set back by more than the run can wait, or leave no node able to tell the time.

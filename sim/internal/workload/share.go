@@ -8,13 +8,11 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/callhistory"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 const (
@@ -110,7 +108,7 @@ func (r *Runner) startShareGroup(number int) {
 
 // configureFirst runs then once the cluster version allows share groups, which may be never.
 func (g *shareLoad) configureFirst(then func()) {
-	c, w := g.admin, g.run.World
+	c := g.admin
 	changes := []kafka.ConfigChange{
 		{Name: "share.auto.offset.reset", Value: random.Pick(c.rand, "earliest", "earliest", "latest", "by_duration:PT1S")},
 		numericChange("share.record.lock.duration.ms", shareLock.Milliseconds()),
@@ -126,8 +124,6 @@ func (g *shareLoad) configureFirst(then func()) {
 		case g.stopped:
 		case err != nil:
 			c.later(300*time.Millisecond, func() { g.configureFirst(then) })
-		case w.Opts.Operator.Upgrade.From != 0 && w.Versions.Allowed < compat.V6:
-			w.Violate(world.FeatureGated, "a group was configured at cluster version %d", w.Versions.Allowed)
 		case g.isAutomatic():
 			then()
 		default:

@@ -3,7 +3,6 @@ package world
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -19,7 +18,6 @@ const (
 type compactionChecks struct {
 	byOwner, byChunkGroup map[model.GroupID]*compactedLog
 	catalogIndex          uint64 // the highest metadata entry whose topics were observed
-	isVersion4            bool   // at that entry
 }
 
 // compactedLog is the newest state of a compacted partition that any replica has applied.
@@ -30,8 +28,7 @@ type compactedLog struct {
 	unused            model.Offset          // above all positions that the index has had
 	uploads           bool                  // the partition had objects before its latest entries
 
-	// createdAfter is a metadata entry before the chunk topic's creation. It is 0 if that was before cluster
-	// version 4, when compaction did not wait for the catalog's backup.
+	// createdAfter is a metadata entry before the chunk topic's creation.
 	createdAfter uint64
 
 	// stored has the batches of the chunk group by position, except those that were imported by a restore.
@@ -46,9 +43,7 @@ func (c *compactionChecks) observeCatalog(cat model.Catalog, applied uint64) {
 	for _, t := range cat.Topics() {
 		c.observeTopic(cat, t)
 	}
-	if applied > c.catalogIndex {
-		c.catalogIndex, c.isVersion4 = applied, compat.Active(cat) >= compat.V4
-	}
+	c.catalogIndex = max(c.catalogIndex, applied)
 }
 
 func (c *compactionChecks) observeTopic(cat model.Catalog, t *model.Topic) {
@@ -59,9 +54,7 @@ func (c *compactionChecks) observeTopic(cat model.Catalog, t *model.Topic) {
 		chunkGroup, ok := model.ChunkGroup(cat, t.ID, model.Partition(p))
 		if ok && c.byOwner[g] == nil {
 			l := &compactedLog{owner: g, chunkGroup: chunkGroup, stored: map[model.Offset]batch.View{}}
-			if c.isVersion4 {
-				l.createdAfter = c.catalogIndex
-			}
+			l.createdAfter = c.catalogIndex
 			c.byOwner[g], c.byChunkGroup[chunkGroup] = l, l
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -57,10 +56,9 @@ func (w *World) clocksHold(replicas uint32) bool {
 }
 
 // GuaranteedDelay returns the part of a nack's delay that must hold under any fault of this
-// run. A new leader resumes a delay by its wall clock, and only from cluster version 2 on.
+// run. A new leader resumes a delay by its wall clock.
 func (w *World) GuaranteedDelay(delay time.Duration) checker.Moment {
-	mayBeVersion1 := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest()) < compat.V2
-	if delay <= 0 || mayBeVersion1 || w.Excused(DelayShifts, w.Opts.WrongClocks() > 0) {
+	if delay <= 0 || w.Excused(DelayShifts, w.Opts.WrongClocks() > 0) {
 		return 0
 	}
 	drift := (w.Loop.Now + delay) / million * time.Duration(w.Opts.Clock.MaxDrift)

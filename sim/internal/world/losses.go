@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
 )
@@ -131,9 +130,6 @@ func (c *lossChecks) observeStart(g model.GroupID, start model.Offset) {
 	for _, id := range slices.Sorted(maps.Keys(c.coordinators)) {
 		coordinator := c.coordinators[id]
 		c.look(coordinator)
-		if c.w.Versions.Acknowledged < compat.V7 {
-			continue
-		}
 		for _, r := range coordinator.readers { // order: they are independent
 			if at := r.places[name]; at != nil {
 				at.atLeast = at.atLeast.union(at.unacked.intersect(offsetSet{deleted}))
@@ -281,7 +277,7 @@ func (w *World) UnreportedLoss() string {
 // isUnknownLoser reports whether a subscription starts at a deleted message, and has no state at its coordinator.
 func (c *lossChecks) isUnknownLoser(s *model.Subscription) bool {
 	coordinator := c.coordinators[s.Coordinator]
-	if c.w.Versions.Acknowledged < compat.V7 || coordinator == nil || coordinator.readers[readerName{id: s.ID}] != nil {
+	if coordinator == nil || coordinator.readers[readerName{id: s.ID}] != nil {
 		return false
 	}
 	for p, first := range s.StartsAt {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/node"
@@ -98,7 +97,7 @@ func (m *FlagMistake) Replaceable(g *model.Group) bool {
 func (m *FlagMistake) Mishandled() string {
 	n := m.Node
 	cat, why := n.World.Catalog()
-	if why != "" || !n.Up || compat.Active(cat) < compat.V2 {
+	if why != "" || !n.Up {
 		return why
 	}
 	for _, g := range cat.Groups() {

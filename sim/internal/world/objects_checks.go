@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -129,7 +128,7 @@ func (b *Objects) observeCatalog(m *meta.Machine) {
 func (b *Objects) observeLocalRetention(cat model.Catalog, t *model.Topic) {
 	owner := model.OwnerOf(cat, t)
 	if _, isKnown := b.predatesStore[owner.ID]; !isKnown {
-		b.predatesStore[owner.ID] = b.Store == nil || compat.Active(cat) < compat.V2
+		b.predatesStore[owner.ID] = b.Store == nil
 	}
 	isUnset := owner.Settings.LocalRetentionTime == 0 && b.predatesStore[owner.ID]
 	for _, g := range t.Partitions {
@@ -141,7 +140,7 @@ func (b *Objects) observeLocalRetention(cat model.Catalog, t *model.Topic) {
 // isStagedOnDisk reports whether a topic holds scheduled messages to which its owner's local retention does not apply.
 func isStagedOnDisk(cat model.Catalog, t *model.Topic) bool {
 	owner := model.OwnerOf(cat, t)
-	return t.IsStaging() && (owner.Settings.LocalRetentionTime >= owner.Retention() || compat.Active(cat) < compat.V4)
+	return t.IsStaging() && owner.Settings.LocalRetentionTime >= owner.Retention()
 }
 
 // NewestManifest returns the intact manifest that a restore of this cluster would use.
@@ -245,7 +244,7 @@ func (b *Objects) checkResponse(request call.Client, result call.ClientResult, e
 // Unfinished names the tiering work that a healed, idle cluster has not done yet.
 func (b *Objects) Unfinished() string {
 	cat, why := b.w.Catalog()
-	if why != "" || compat.Active(cat) < compat.V2 || b.Store == nil {
+	if why != "" || b.Store == nil {
 		return why
 	}
 	for _, g := range cat.Groups() {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 )
@@ -74,8 +73,8 @@ func (n *Node) placement() core.Placement {
 }
 
 // Reconciles reports whether the reconciler decides placement.
-func (w *World) Reconciles(cat model.Catalog) bool {
-	return w.Opts.Operator.Placement.RepairAfter > 0 && compat.Active(cat) >= compat.V2
+func (w *World) Reconciles() bool {
+	return w.Opts.Operator.Placement.RepairAfter > 0
 }
 
 func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
@@ -84,7 +83,7 @@ func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
 		*p = Placement{cluster: cluster, nodes: map[model.NodeID]*model.Node{}, groups: map[model.GroupID]*model.Group{},
 			downSince: map[model.NodeID]time.Duration{}, moves: map[model.GroupID]int{}}
 	}
-	if cat.Version() <= p.version || !w.Reconciles(cat) {
+	if cat.Version() <= p.version || !w.Reconciles() {
 		return
 	}
 	severalEntries := cat.Version() > p.version+1
@@ -195,7 +194,7 @@ func (w *World) checkFinishedChange(old, g *model.Group) {
 // It does not rely on the reconciler's own view of that.
 func (w *World) Unbalanced() string {
 	cat, why := w.Catalog()
-	if why != "" || !w.Reconciles(cat) {
+	if why != "" || !w.Reconciles() {
 		return why
 	}
 	racks, replicas := map[model.NodeID]string{}, map[model.NodeID]int{}
@@ -209,7 +208,7 @@ func (w *World) Unbalanced() string {
 	rackCount := len(slices.Compact(slices.Sorted(maps.Values(racks))))
 	even := w.Opts.Operator.Placement.Racks == 0 && !finiteDisks
 	for _, g := range cat.Groups() {
-		if id, hidden := model.OwnerGroup(cat, g.Topic, g.Partition); hidden && compat.Active(cat) >= compat.V4 {
+		if id, hidden := model.OwnerGroup(cat, g.Topic, g.Partition); hidden {
 			if owner, _ := cat.Group(id); !slices.Equal(nodesOf(g), nodesOf(owner)) {
 				return fmt.Sprintf("unbalanced: group %d is on %v, and its owner on %v", g.ID, nodesOf(g), nodesOf(owner))
 			}

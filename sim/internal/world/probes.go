@@ -53,7 +53,7 @@ var ownProbes = []string{
 	probeStoreOmitted, probeStoreWrong, probeLossReported,
 	probeMixedSettings, probeCrashInDiskWork, probeCrashInRecovery, probePowerLossChecked,
 	probeNodeUpgraded, probeNodeRolledBack, ProbeRollbackRefused, ProbeUpgradeRefused,
-	ProbeFeatureRefused, ProbeFeatureUsed, ProbeAccessAllowed, ProbeAccessRevoked, ProbeLookupChecked,
+	ProbeAccessAllowed, ProbeAccessRevoked, ProbeLookupChecked,
 }
 
 // ProbeLookupChecked counts the lookups by timestamp whose message was read afterwards.

@@ -18,8 +18,6 @@ const (
 	probeNodeRolledBack  = "node rolled back"
 	ProbeRollbackRefused = "rollback refused"
 	ProbeUpgradeRefused  = "upgrade refused"
-	ProbeFeatureRefused  = "gated feature refused"
-	ProbeFeatureUsed     = "gated feature used"
 )
 
 // Outdated returns the nodes that do not have the latest release.
@@ -27,10 +25,9 @@ func (w *World) Outdated() []*Node {
 	return slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return n.Release == compat.Latest() })
 }
 
-// OlderRelease draws a release to roll back to: one that nodes may have run, but not the latest.
-func (w *World) OlderRelease(s *random.Stream) compat.Version {
-	from := cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
-	return from + compat.Version(s.IntN(max(1, int(compat.Latest()-from))))
+// OlderRelease is the release to roll back to: the one that the nodes started with.
+func (w *World) OlderRelease() compat.Version {
+	return cmp.Or(w.Opts.Operator.Upgrade.From, compat.Latest())
 }
 
 // SwitchRelease installs a release and, if the node is running, stops or kills it and starts it again.

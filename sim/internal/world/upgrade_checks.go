@@ -15,7 +15,6 @@ import (
 // Invariants of cluster versions.
 const (
 	formatGated    = "no newer format before finalization"
-	FeatureGated   = "features follow the cluster version"
 	packetMarked   = "packets declare their version"
 	versionDurable = "directory version is durable first"
 	allPrepared    = "all nodes prepared before finalization"

@@ -8,11 +8,11 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 )
 
-// startNewCluster starts nodes of the given releases in a run that was drawn to begin at version 2.
+// startNewCluster starts nodes of the given releases in a run that was drawn to begin at version 7.
 func startNewCluster(t *testing.T, releases ...compat.Version) *World {
 	o := config.Calm(1)
 	o.Nodes = len(releases)
-	o.Operator.Upgrade.From = compat.V2
+	o.Operator.Upgrade.From = compat.V7
 	w := New(o, View{})
 	t.Cleanup(w.CloseEngines)
 	for i, n := range w.Nodes {
@@ -24,7 +24,7 @@ func startNewCluster(t *testing.T, releases ...compat.Version) *World {
 
 // A node records the version of a new cluster before any catalog shows it, and from then on cannot roll back.
 func TestRollbackAtEachStepOfBootstrapBreaksNoInvariant(t *testing.T) {
-	for _, releases := range [][]compat.Version{{compat.V3}, {compat.V3, compat.V3, compat.V3}} {
+	for _, releases := range [][]compat.Version{{compat.V8}, {compat.V8, compat.V8, compat.V8}} {
 		refusals := 0
 		for steps, hasCatalog := 0, false; !hasCatalog; steps++ {
 			w := startNewCluster(t, releases...)
@@ -35,7 +35,7 @@ func TestRollbackAtEachStepOfBootstrapBreaksNoInvariant(t *testing.T) {
 
 			n := w.Nodes[0]
 			n.Crash(config.KeepUnsynced)
-			n.Release = compat.V2
+			n.Release = compat.V7
 			n.Start()
 			w.Run(time.Second, nil)
 			if w.Broken != nil {
@@ -58,9 +58,9 @@ func TestOnlyTheVersionOfTheNewClusterStaysAllowed(t *testing.T) {
 		thenN1 compat.Version
 		want   compat.Version
 	}{
-		{"all upgraded", []compat.Version{compat.V3, compat.V3}, compat.V3, compat.V3},
-		{"one not upgraded", []compat.Version{compat.V3, compat.V2}, compat.V3, compat.V2},
-		{"one rolled back in time", []compat.Version{compat.V3, compat.V3}, compat.V2, compat.V2},
+		{"all upgraded", []compat.Version{compat.V8, compat.V8}, compat.V8, compat.V8},
+		{"one not upgraded", []compat.Version{compat.V8, compat.V7}, compat.V8, compat.V7},
+		{"one rolled back in time", []compat.Version{compat.V8, compat.V8}, compat.V7, compat.V7},
 	} {
 		w := startNewCluster(t, c.first...)
 		n := w.Nodes[0]

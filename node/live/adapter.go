@@ -2,11 +2,7 @@ package live
 
 import (
 	"context"
-	"net/http"
 	"time"
-
-	"connectrpc.com/connect/v2"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -24,44 +20,17 @@ import (
 
 // Adapter serves another client API on a node's port by translating it into calls of a Backend.
 // The node's authentication, memory limits, request metrics and graceful shutdown apply to it.
-type Adapter struct {
-	// Methods are the RPCs. A handler must not respond with success before Backend.Call has
-	// succeeded, because that is where permissions are checked.
-	// The handler of a bidirectional stream may return while another goroutine waits in Receive.
-	Methods []connect.Method
+type Adapter = httpapi.Adapter
 
-	// PathPrefix, if set, is the URL prefix of the adapter's JSON routes. It ends with a slash.
-	PathPrefix string
-	// Route resolves a request below PathPrefix.
-	Route func(*http.Request) (Route, *model.Error)
-	// Rewrite, if set, converts a body that could not be decoded as the given message to standard JSON.
-	Rewrite func([]byte, protoreflect.MessageDescriptor) []byte
-	// WriteError responds to a failed request below PathPrefix.
-	WriteError func(http.ResponseWriter, *connect.Error)
-}
-
-// Route maps a JSON request to a unary method of an Adapter. Query parameters set further fields.
-type Route struct {
-	Spec connect.Spec
-	// Body is true if the HTTP body holds the request message.
-	Body bool
-	// Field is the path of a string field, such as "topic.name". Value overrides its value in the body.
-	Field, Value string
-	// Query, if set, replaces the URL's encoded query.
-	Query string
-}
+// Route maps a JSON request to a unary method of an Adapter.
+type Route = httpapi.Route
 
 // adapter calls cfg.Adapter, if it is set.
-func (cfg Config) adapter(d *services.Dispatcher) httpapi.Adapter {
+func (cfg Config) adapter(d *services.Dispatcher) Adapter {
 	if cfg.Adapter == nil {
-		return httpapi.Adapter{}
+		return Adapter{}
 	}
-	a := cfg.Adapter(Backend{d})
-	return httpapi.Adapter{Methods: a.Methods, PathPrefix: a.PathPrefix, Rewrite: a.Rewrite, WriteError: a.WriteError,
-		Route: func(r *http.Request) (httpapi.Route, *model.Error) {
-			route, err := a.Route(r)
-			return httpapi.Route(route), err
-		}}
+	return cfg.Adapter(Backend{d})
 }
 
 // Backend is an Adapter's access to its node.
@@ -108,11 +77,6 @@ func (b Backend) RecordRefusal(ctx context.Context, alias string, err *model.Err
 // BoundWait shortens a long poll so that it ends before the deadline of ctx.
 func (Backend) BoundWait(ctx context.Context, wait time.Duration) time.Duration {
 	return engine.BoundWait(ctx, wait)
-}
-
-// ReadLimit is ReadLimitFor without regard to the memory that the caller already holds.
-func (b Backend) ReadLimit(maxBytes uint32) uint32 {
-	return b.ReadLimitFor(context.Background(), maxBytes)
 }
 
 // ReadLimitFor reduces the MaxBytes of a pull to the memory that the node has for the caller of ctx.

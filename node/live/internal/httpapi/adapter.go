@@ -13,21 +13,32 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// Adapter has the fields of live.Adapter, which documents them.
+// Adapter is another client API on the node's port; see live.Adapter.
 type Adapter struct {
-	Methods    []connect.Method
+	// Methods are the RPCs. A handler must not respond with success before live.Backend.Call has
+	// succeeded, because that is where permissions are checked.
+	// The handler of a bidirectional stream may return while another goroutine waits in Receive.
+	Methods []connect.Method
+
+	// PathPrefix, if set, is the URL prefix of the adapter's JSON routes. It ends with a slash.
 	PathPrefix string
-	Route      func(*http.Request) (Route, *model.Error)
-	Rewrite    func([]byte, protoreflect.MessageDescriptor) []byte
+	// Route resolves a request below PathPrefix.
+	Route func(*http.Request) (Route, *model.Error)
+	// Rewrite, if set, converts a body that could not be decoded as the given message to standard JSON.
+	Rewrite func([]byte, protoreflect.MessageDescriptor) []byte
+	// WriteError responds to a failed request below PathPrefix.
 	WriteError func(http.ResponseWriter, *connect.Error)
 }
 
-// Route has the fields of live.Route.
+// Route maps a JSON request to a unary method of an Adapter. Query parameters set further fields.
 type Route struct {
-	Spec         connect.Spec
-	Body         bool
+	Spec connect.Spec
+	// Body is true if the HTTP body holds the request message.
+	Body bool
+	// Field is the path of a string field, such as "topic.name". Value overrides its value in the body.
 	Field, Value string
-	Query        string
+	// Query, if set, replaces the URL's encoded query.
+	Query string
 }
 
 func (r Route) bind(request protoreflect.Message) {

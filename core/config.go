@@ -39,7 +39,7 @@ type Config struct {
 	// Probe counts the points that are passed; nil: nobody does.
 	Probe probe.Func
 	// MaxVersion is the highest cluster version that the node supports; 0: compat.Latest.
-	// Tests and the simulator lower it to model an older release.
+	// Tests and the simulator set it to compat.Floor to model the previous release.
 	MaxVersion compat.Version
 	// ObjectStore says that the host has an object store and runs ObjectIO effects.
 	ObjectStore bool
@@ -110,6 +110,16 @@ type Limits struct {
 
 	// MaxProducerNames is for tests; 0 means 1,000,000. Replicas diverge unless it is the same on all nodes for good.
 	MaxProducerNames int
+}
+
+// ownAddress returns the address at which the node is configured to serve.
+func (c *Config) ownAddress() (address string) {
+	for _, p := range c.Peers {
+		if p.ID == c.Self {
+			address = p.Address
+		}
+	}
+	return address
 }
 
 // WithDefaults fills zero fields.

@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -209,13 +208,13 @@ func (cp *copier) copyMore(m *member) {
 	}
 	c.ask, c.mark = cp.newAsk(m, c.ask), 0
 	c.retryAt = cp.now.Mono.Add(cp.cfg.Timing.TryTimeout)
-	cp.s.ask(c.from, c.ask, m.id, cp.s.readStored(c.at, cp.s.placement.copySize(m)))
+	cp.s.ask(c.from, c.ask, m.id, readStored(c.at, cp.s.placement.copySize(m)))
 	cp.s.plan(m)
 }
 
 // readStored returns the request for another replica's stored batches.
-func (s *Shard) readStored(offset model.Offset, maxBytes uint32) *call.Read {
-	return &call.Read{Offset: offset, MaxBytes: maxBytes, Stored: compat.Active(s.Catalog()) >= compat.V3}
+func readStored(offset model.Offset, maxBytes uint32) *call.Read {
+	return &call.Read{Offset: offset, MaxBytes: maxBytes, Stored: true}
 }
 
 // copied takes a stretch. Batches are checked before they are kept.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -17,12 +16,9 @@ import (
 
 var probePadding = make([]byte, liveness.ProbeBytes)
 
-// checksLinks reports whether all nodes know probes and reports.
-func (h *heartbeats) checksLinks() bool { return h.s.upgrade.Directory().InUse >= compat.V7 }
-
 // checkLinks runs once per beat.
 func (h *heartbeats) checkLinks() {
-	if !h.checksLinks() || h.s.Catalog() == nil {
+	if h.s.Catalog() == nil {
 		return
 	}
 	var present liveness.Report
@@ -131,7 +127,7 @@ func (h *heartbeats) stallChanged(p *peer) {
 // doubtFollowers tests the links of a leader that cannot commit. It loses its quorum if they fail.
 func (h *heartbeats) doubtFollowers(m *member) {
 	for _, r := range m.r.Group().Replicas {
-		if p := h.s.peers.get(r.Node); p.isLive() && !r.Learner && h.checksLinks() {
+		if p := h.s.peers.get(r.Node); p.isLive() && !r.Learner {
 			p.liveness.Doubt(h.now.Mono)
 		}
 	}

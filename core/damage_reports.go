@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -34,7 +33,7 @@ func (sr *segmentReader) reportDamage() {
 		return
 	}
 	sr.wakeAt(sr.now.Mono.Add(damageReportInterval))
-	if catalog := sr.s.Catalog(); catalog == nil || compat.Active(catalog) < compat.V5 {
+	if sr.s.Catalog() == nil {
 		return
 	}
 	for _, r := range sr.ranges {

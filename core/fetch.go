@@ -92,7 +92,7 @@ func (sr *segmentReader) askNext(f *fetch) {
 		f.timeoutAt = sr.now.Mono.Add(sr.cfg.Timing.TryTimeout)
 		sr.fetches = append(sr.fetches, f)
 		sr.wakeAt(f.timeoutAt)
-		sr.s.ask(f.from.Node, f.ask, f.member.id, sr.s.readStored(f.offset, uint32(f.maxBytes)))
+		sr.s.ask(f.from.Node, f.ask, f.member.id, readStored(f.offset, uint32(f.maxBytes)))
 		return
 	}
 	sr.askObjectStore(f)

@@ -62,6 +62,8 @@ func (s *Shard) helloed(p *peer, h *hello) {
 		s.prepareUpgrade(p.versions.Prepared)
 	}
 	switch {
+	case s.founding == nil && p.isBelowFloor():
+		s.peers.noteBelowFloor(p)
 	case s.founding == nil && h.join != nil && h.founding != nil:
 		s.join(h.founding, h.join, h.version)
 	case h.join != nil && h.founding != nil && h.founding.Cluster == s.founding.Cluster:
@@ -215,7 +217,7 @@ func (s *Shard) mayFound() (f *meta.Founding, missing int) {
 	for _, p := range s.peers.all {
 		switch {
 		case p.later:
-		case p.inc.Boot != 0 && p.empty:
+		case p.inc.Boot != 0 && p.empty && !p.isBelowFloor():
 			n := p.node
 			n.Disk = p.inc.Disk
 			f.Nodes = append(f.Nodes, n)
@@ -226,18 +228,12 @@ func (s *Shard) mayFound() (f *meta.Founding, missing int) {
 	}
 	slices.SortFunc(f.Nodes, func(a, b model.Node) int { return compare(a.ID, b.ID) })
 	// The version is part of the id, so nodes that agree on the id agree on the version.
-	f.Cluster = clusterID(f.Nodes) + uint64(max(f.Version, compat.V1)-compat.V1)
+	f.Cluster = clusterID(f.Nodes) + uint64(f.Version-compat.V1)
 	return f, missing
 }
 
 func (s *Shard) selfNode() model.Node {
-	n := model.Node{ID: s.cfg.Self, Disk: s.self.Disk}
-	for _, p := range s.cfg.Peers {
-		if p.ID == s.cfg.Self {
-			n.Address = p.Address
-		}
-	}
-	return n
+	return model.Node{ID: s.cfg.Self, Disk: s.self.Disk, Address: s.cfg.ownAddress()}
 }
 
 // clusterID is a hash of the founding folders' ids: random as they are, and the
@@ -258,11 +254,12 @@ func (s *Shard) foundThen(f *meta.Founding, then func()) {
 	if s.foundSeq != 0 {
 		return
 	}
-	s.upgrade.Prepare(f.Version)
-	s.useVersion(f.Version)
+	version := max(f.Version, compat.Floor) // the founding keeps the cluster's first version
+	s.upgrade.Prepare(version)
+	s.useVersion(version)
 	rec := JournalRecord{Type: RecordBootstrap, Payload: wire.Pieces{wire.Encode(f)}}
 	s.foundSeq = s.journal.append(rec, true, nil, func() {
-		s.upgrade.Synced(f.Version)
+		s.upgrade.Synced(version)
 		s.founding = f
 		then()
 		s.begin()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -83,7 +84,7 @@ func (s *Shard) Health() (h Health) {
 		}
 		return h
 	}
-	h.CaughtUp = s.CaughtUp()
+	h.CaughtUp = s.CaughtUp() && compat.Recorded(catalog) >= compat.Floor
 	h.AwaitsStore = s.awaitsStore()
 	h.MetadataLeader, _ = gateHost{s}.Leader(model.MetaGroup)
 	scan := healthScan{s: s, firstUp: s.cfg.Self, lag: map[model.NodeID]uint64{},

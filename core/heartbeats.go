@@ -37,8 +37,9 @@ type heartbeats struct {
 
 var _ liveness.View = (*heartbeats)(nil)
 
-// ComparesClaims implements liveness.View. The version in use is that of the packets' headers.
-func (h *heartbeats) ComparesClaims() bool { return h.s.upgrade.Directory().InUse >= compat.V6 }
+// isExchanging is false until the node is in a cluster. It sends no heartbeats and no probes before, and only the
+// responses to its hellos confirm its peers.
+func (h *heartbeats) isExchanging() bool { return h.s.upgrade.Directory().InUse >= compat.Floor }
 
 // Supports implements liveness.View.
 func (h *heartbeats) Supports(r model.Replica) bool { return h.s.peers.supports(r) }
@@ -53,9 +54,9 @@ func (h *heartbeats) Handled(n model.NodeID) model.Mono {
 
 func (h *heartbeats) timing() liveness.Timing {
 	t := liveness.Timing{Interval: h.cfg.Timing.Heartbeat, Timeout: h.cfg.Timing.Election}
-	t.Probes = h.checksLinks()
+	t.Probes = h.isExchanging()
 	t.ConfirmTimeout = 2 * t.Timeout
-	if !h.ComparesClaims() {
+	if !h.isExchanging() {
 		t.ConfirmTimeout = 10 * t.Timeout // the response to a hello waits for the peer's event loop
 	}
 	return t
@@ -145,10 +146,6 @@ func (h *heartbeats) send() {
 
 func (h *heartbeats) packet(p *peer, beat liveness.Heartbeat) heartbeatPacket {
 	var items wire.Codec
-	if !h.ComparesClaims() {
-		h.s.putHello(&items, p, beat.Wanted, nil)
-		return heartbeatPacket{p.node.ID, h.s.helloHeader(), items.Buf}
-	}
 	beat.Claims = h.claims.Digest(liveness.Side{Peer: p.node.ID, Led: true})
 	if beat.Stalled {
 		item(&items, itemStalledHeartbeat)
@@ -163,7 +160,7 @@ func (h *heartbeats) receive(p *peer, beat liveness.Heartbeat) {
 	isLatest := false
 	h.update(p, func(l *liveness.Peer) { isLatest = l.Receive(h.now.Mono, h.timing(), beat) })
 	// The followers of a node that is not live run their own timers, and its corrections might not get through.
-	if !isLatest || !p.isLive() || !h.ComparesClaims() {
+	if !isLatest || !p.isLive() || !h.isExchanging() {
 		return
 	}
 	followed := liveness.Side{Peer: p.node.ID}
@@ -183,7 +180,7 @@ func (h *heartbeats) sendClaims(p *peer, kind uint8, list []liveness.Claim) {
 // compare corrects the list of groups in which a peer follows this node.
 func (h *heartbeats) compare(p *peer, followed []liveness.Claim) {
 	released, forgotten := h.claims.Compare(p.node.ID, followed)
-	if len(released) > 0 && h.ComparesClaims() {
+	if len(released) > 0 && h.isExchanging() {
 		h.sendClaims(p, itemReleased, released)
 	}
 	for _, claim := range forgotten {

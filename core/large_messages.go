@@ -6,7 +6,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -19,23 +18,13 @@ import (
 const (
 	// wholeMessageBytes is the largest raft message that is sent whole. It is above the largest batch.
 	wholeMessageBytes = 16 << 20
-	// maxPacketMessageBytes is the largest one that fits into a packet and a journal record.
-	maxPacketMessageBytes = 64<<20 - 64<<10
+	// maxRaftMessageBytes is the largest one that can be sent in pieces.
+	maxRaftMessageBytes = pieces.MaxBytes - 64<<10
 	// warnAtShare is the used share of a limit from which a node warns.
 	warnAtShare = 0.75
 
 	sizeWarningInterval = 10 * time.Minute
 )
-
-func (s *Shard) sendsPieces() bool { return s.upgrade.Directory().InUse >= compat.V5 }
-
-// messageLimit returns the size of the largest snapshot that this node can send, and what helps beyond it.
-func (s *Shard) messageLimit() (bytes int64, advice string) {
-	if s.sendsPieces() {
-		return pieces.MaxBytes - 64<<10, "delete subscriptions"
-	}
-	return maxPacketMessageBytes, "install this release on every node, then run: tapedeck cluster upgrade"
-}
 
 // sendLarge takes over a raft message that must not go into a packet as it is, and reports whether it did.
 func (m *member) sendLarge(to model.Replica, msg *pb.Message) bool {
@@ -47,16 +36,13 @@ func (m *member) sendLarge(to model.Replica, msg *pb.Message) bool {
 	if size == 0 {
 		return false
 	}
-	if limit, advice := s.messageLimit(); int64(size) > limit {
+	if int64(size) > maxRaftMessageBytes {
 		if s.now.Mono >= m.sizeErrorAt {
 			m.sizeErrorAt = s.now.Mono.Add(time.Minute)
-			s.logError("cannot send %s to node %s: its %s exceed the limit of %s; %s",
-				m.text(), to.Node, sizeText(uint64(size)), sizeText(uint64(limit)), advice)
+			s.logError("cannot send %s to node %s: its %s exceed the limit of %s; delete subscriptions",
+				m.text(), to.Node, sizeText(uint64(size)), sizeText(maxRaftMessageBytes))
 		}
 		return true
-	}
-	if !s.sendsPieces() {
-		return false
 	}
 	pieceBytes := packetBytes
 	if size <= wholeMessageBytes {
@@ -154,10 +140,11 @@ func (m *member) noteStateSize(bytes int) {
 	if s.now.Mono < m.sizeWarningAt {
 		return
 	}
-	if limit, advice := s.messageLimit(); m.snapshotRoomUsed() >= warnAtShare {
+	if m.snapshotRoomUsed() >= warnAtShare {
 		m.sizeWarningAt = s.now.Mono.Add(sizeWarningInterval)
-		s.note("the state of %s has %s, and above %s it cannot be sent to a new or lagging replica; %s",
-			m.text(), sizeText(uint64(bytes)), sizeText(uint64(limit)), advice)
+		s.note("the state of %s has %s, and above %s it cannot be sent to a new or lagging replica; "+
+			"delete subscriptions",
+			m.text(), sizeText(uint64(bytes)), sizeText(maxRaftMessageBytes))
 	} else if m.id == model.MetaGroup && s.meta.SubscriptionRoomUsed() >= warnAtShare {
 		m.sizeWarningAt = s.now.Mono.Add(sizeWarningInterval)
 		s.note("the filters and start offsets of subscriptions use %.0f%% of their limit, at which new ones are "+
@@ -166,6 +153,5 @@ func (m *member) noteStateSize(bytes int) {
 }
 
 func (m *member) snapshotRoomUsed() float64 {
-	limit, _ := m.s.messageLimit()
-	return float64(m.stateBytes) / float64(limit)
+	return float64(m.stateBytes) / maxRaftMessageBytes
 }

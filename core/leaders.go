@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -53,32 +52,21 @@ func (l *leaders) beat(intervals int) {
 	l.spare = awake[:0]
 }
 
-// sweep visits all replicas once per election timeout, or more slowly if there are many and they need no
-// heartbeats. With a stalled disk it visits all at once.
+// sweep visits all replicas once per election timeout, or more slowly if there are many.
+// With a stalled disk it visits all at once.
 func (l *leaders) sweep(intervals int) {
 	s := l.s
 	round := max(1, int(s.cfg.Timing.Election/s.cfg.Timing.Heartbeat))
 	count := (len(s.members)*min(intervals, round) + round - 1) / round
-	needsHeartbeats := !s.heartbeats.ComparesClaims()
-	switch {
-	case s.journal.disk.Hangs:
+	count = min(count, maxSweep)
+	if s.journal.disk.Hangs {
 		count = len(s.members)
-	case !needsHeartbeats:
-		count = min(count, maxSweep)
 	}
 	first, _ := slices.BinarySearchFunc(s.members, l.sweepAt, compareMember)
 	for i := range count {
 		m := s.members[(first+i)%len(s.members)]
 		l.sweepAt = m.id + 1
-		if !m.r.IsLeader() {
-			continue
-		}
-		// A leader that requests wake in every interval can still be settled at each beat.
-		getsBeat := needsHeartbeats && m.awake && !m.r.Settled()
-		if needsHeartbeats && !getsBeat && !m.r.SkipBeat(true) {
-			m.r.Beat()
-		}
-		if !m.awake {
+		if m.r.IsLeader() && !m.awake {
 			l.maintain(m)
 		}
 	}
@@ -99,10 +87,4 @@ func (l *leaders) maintain(m *member) {
 		s.handOver(m)
 	}
 	s.stepDownIfBlocked(m)
-}
-
-// backsOff implements replica.Config.BacksOff. Gateways wait for the metadata group, whose heartbeats also
-// make up for a lost commit notice.
-func (m *member) backsOff() bool {
-	return m.id != model.MetaGroup && compat.Active(m.Catalog()) >= compat.V4
 }

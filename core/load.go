@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
@@ -170,25 +171,47 @@ func (g *loadedGroup) mark(limits Limits) (SegmentMark, error) {
 	return markOf(g.definition.group.ID, p, g.reset), nil
 }
 
+// loaded returns a copy in which Loaded is set.
+func (r Recovered) loaded(cfg *Config) *Recovered {
+	if r.Loaded == nil {
+		var err error
+		r.Loaded, _, err = r.Load(cfg.Self, cfg.Limits)
+		assert.NoError(err, "a host starts only with a directory that loads")
+	}
+	return &r
+}
+
+// directory returns the versions of the data directory.
+func (r *Recovered) directory() compat.Directory {
+	f := r.Loaded.founding
+	if f == nil {
+		return compat.Directory{} // an interrupted bootstrap leaves a version that no longer applies
+	}
+	inUse := max(r.Version.InUse, f.Version, compat.V1)
+	return compat.Directory{Prepared: max(r.Version.Prepared, inUse), InUse: inUse}
+}
+
+// newestCatalog returns the catalog at the end of the metadata log, or the cluster's first if there is no such log.
+func (l *Loaded) newestCatalog() model.Catalog {
+	if stored, err := l.Metadata(); err == nil {
+		return stored.Catalog
+	}
+	return meta.New(*l.founding).Catalog()
+}
+
 // start takes up what the host found on disk.
 func (s *Shard) start(rec *Recovered) {
 	s.self = rec.Incarnation
 	s.started = s.now.Mono
 	l := rec.Loaded
-	if l == nil {
-		var err error
-		if l, _, err = rec.Load(s.cfg.Self, s.cfg.Limits); err != nil {
-			panic(fmt.Sprintf("start with a folder that Load refuses: %v", err))
-		}
-	}
 	s.journal.resume(rec)
 	s.checkpointer.begunAt = s.now.Mono
 	s.founding, s.seen, s.lives = l.founding, l.seen, l.lives
-	var version compat.Directory // an interrupted bootstrap leaves a version that no longer applies
-	if l.founding != nil {
-		version = compat.Directory{Prepared: rec.Version.Prepared, InUse: max(rec.Version.InUse, l.founding.Version)}
+	s.upgrade = upgrade.New(s.cfg.MaxVersion, rec.directory())
+	if s.founding != nil {
+		s.prepareUpgrade(compat.Floor)
+		s.useVersion(compat.Floor)
 	}
-	s.upgrade = upgrade.New(s.cfg.MaxVersion, version)
 	s.reader.resumeScrub(rec.Scrub)
 	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.named(s.founding) {
 		// It was let join, and crashed before its first replica was durable: it has

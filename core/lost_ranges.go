@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -73,8 +72,7 @@ func (cp *copier) passLostRange(m *member, err *model.Error) bool {
 	c := m.copying
 	// A reason means that the offsets were evicted meanwhile. The next snapshot starts after them.
 	isLost := err.Code == model.DataLoss && err.Reason == "" && err.End > c.at
-	// Earlier releases do not start with a segment file missing.
-	if !isLost || compat.Active(cp.s.Catalog()) < compat.V5 {
+	if !isLost {
 		return false
 	}
 	c.at = min(err.End, c.end)
@@ -110,7 +108,7 @@ func (sr *segmentReader) measureLoss(r *damagedRange, failure *model.Error) {
 
 // damageWarnings describes the unrepaired ranges of a replica for the partition's status.
 func (sr *segmentReader) damageWarnings(m *member) (warnings []string) {
-	if len(m.damage.ranges) == 0 || compat.Active(sr.s.Catalog()) < compat.V5 {
+	if len(m.damage.ranges) == 0 {
 		return nil
 	}
 	ranges := slices.DeleteFunc(slices.Clone(m.damage.ranges), func(r *damagedRange) bool { return !r.unrepaired })

@@ -460,7 +460,9 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	for len(c.Buf) > 0 {
 		kind := c.Buf[0]
 		c.Buf = c.Buf[1:]
-		if kind != itemHello && h.to != s.self {
+		// A release below the floor drops this node's responses. As a leader, it would hold up its groups here.
+		isOutdated := p.tooOld && p.versions.Supported < compat.Floor
+		if kind != itemHello && (h.to != s.self || isOutdated) {
 			return
 		}
 		s.item(p, kind, c, delayed)

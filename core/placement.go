@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -13,12 +12,12 @@ import (
 
 // This file connects core/internal/reconcile to the shard.
 
-// Placement configures automatic repair and balancing, which need cluster version 2.
+// Placement configures automatic repair and balancing.
 type Placement struct {
 	// Rack is this node's failure domain; empty: unknown.
 	Rack string
 	// RepairAfter is how long a node may be unreachable before its replicas are replaced. The
-	// metadata leader's value applies. If it is 0 on all nodes, the cluster keeps version 1 placement.
+	// metadata leader's value applies. If it is 0 on all nodes, the cluster runs without the reconciler.
 	RepairAfter time.Duration
 	// CopyRate limits the stored bytes per second that moves copy to this node; 0: no limit.
 	CopyRate uint64
@@ -60,7 +59,7 @@ func (p *placement) tick() {
 	}
 	p.tickAt = now.Add(reconcileInterval)
 	m := s.byGroup[model.MetaGroup]
-	if m == nil || compat.Active(s.Catalog()) < compat.V2 {
+	if m == nil {
 		return
 	}
 	// Planning takes time in proportion to the catalog.
@@ -99,9 +98,7 @@ func (p *placement) measureCapacity() {
 func (p *placement) report() *call.NodeReport {
 	s := p.s
 	r := &call.NodeReport{Node: s.cfg.Self, Disk: s.self.Disk, Rack: s.cfg.Placement.Rack, SpareBytes: p.spareBytes()}
-	if compat.Active(s.Catalog()) >= compat.V5 {
-		r.CapacityBytes = p.capacity.Bytes()
-	}
+	r.CapacityBytes = p.capacity.Bytes()
 	r.Leads = slices.Grow(r.Leads, p.reportedLeads)
 	for _, m := range s.members {
 		if m.Leading() {
@@ -132,7 +129,7 @@ func (p *placement) propose(m *member, cmd *call.Reconcile) {
 // intercept sees each request to the metadata group first, and reports whether it has responded.
 func (p *placement) intercept(o origin, m *member, req call.Request) bool {
 	s := p.s
-	if p.reconciler == nil || !m.Leading() || compat.Active(s.Catalog()) < compat.V2 {
+	if p.reconciler == nil || !m.Leading() {
 		switch req.(type) {
 		case *call.NodeReport, *call.GetRebalance:
 			s.calls.replyOrigin(o, nil, m.NotLeader())

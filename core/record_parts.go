@@ -4,11 +4,10 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// From cluster version 5, a record that could exceed the journal's limit is written as consecutive records of type
+// A record that could exceed the journal's limit is written as consecutive records of type
 // RecordPart. It takes effect with its last part, so a crash between two parts loses the whole record, like a torn
 // write. A part's payload is:
 //
@@ -35,7 +34,7 @@ func (h *partHeader) Code(c *wire.Codec) {
 // partBytes returns the size of a record's parts, or 0 to write it whole.
 func (j *journalState) partBytes(rec *JournalRecord) int {
 	holdsRaftState := rec.Type == RecordReady || rec.Type == RecordBase
-	if !holdsRaftState || j.upgrade.Directory().InUse < compat.V5 {
+	if !holdsRaftState {
 		return 0
 	}
 	switch size := rec.Payload.Len(); {

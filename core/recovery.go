@@ -2,7 +2,6 @@ package core
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -25,9 +24,6 @@ import (
 
 // recoveryAsk marks the requests of a recovery among this node's asks.
 const recoveryAsk = copyAsk | 1<<59
-
-// olderGatewayWait is how long a gateway of release 0.5.0 counts as waiting. It repeats a request that takes longer.
-const olderGatewayWait = 10 * time.Second
 
 // LostCause begins the cause of a Refuse after a recovery. The directory can have messages that the cluster lacks.
 const LostCause = RemovedCause + ": a recovery has declared its data directory lost"
@@ -122,20 +118,16 @@ func (h recoveryHost) serve(o origin, m *member, req call.Request) bool {
 	case *call.InspectNode:
 		resp, err := s.recovery.Inspect(req)
 		s.calls.replyOrigin(o, resp, err)
-	case *call.InspectReplicas:
-		resp, err := s.recovery.InspectForOlderRelease(req)
-		s.calls.replyOrigin(o, resp, err)
 	case *call.LeadRecovery:
 		reply := h.replyLater(o)
 		s.recovery.Lead(o.node, req, func(plan *call.RecoveryPlan, err *model.Error) { reply(plan, err) })
-	case *call.RecoverCluster: // for the recorded losses, or from a gateway of release 0.5.0
+	case *call.RecoverCluster: // for the recorded losses
 		if !m.Leading() {
 			s.calls.replyOrigin(o, nil, m.NotLeader())
 			break
 		}
 		reply := h.replyLater(o)
-		until := s.now.Mono.Add(olderGatewayWait)
-		isWaiting := func() bool { return s.now.Mono < until }
+		isWaiting := func() bool { return true } // without lost nodes, the reply comes at once
 		s.recovery.Recover(req, isWaiting, func(status *call.RecoveryStatus, err *model.Error) { reply(status, err) })
 	default:
 		return false
@@ -289,10 +281,6 @@ func (l *Loaded) Metadata() (StoredMetadata, error) {
 	m, ok := replayed.(*meta.Machine)
 	if !ok || last == 0 {
 		return StoredMetadata{}, errors.New("the directory has no complete copy of the cluster metadata")
-	}
-	if recovery.Feature.Check(m.Catalog()) != nil {
-		return StoredMetadata{}, fmt.Errorf("%s needs cluster version %d; restore a backup instead",
-			recovery.Feature.Name, recovery.Feature.Since)
 	}
 	return StoredMetadata{Term: g.loader.LastTerm(), Index: last, LastChange: meta.LogTime(m), Catalog: m.Catalog()}, nil
 }

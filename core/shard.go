@@ -77,6 +77,7 @@ type Shard struct {
 	// joiningUntil is how long a node that has just joined ignores notices of its removal.
 	joiningUntil model.Mono
 
+	floorWait  *floorWait // nil unless the start is held back
 	upgrade    upgrade.State
 	finalizeAt model.Mono // the earliest next proposal of SetClusterVersion
 
@@ -194,10 +195,18 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	if s.refused != "" {
 		return nil
 	}
+	if s.floorWait != nil {
+		return s.stepBelowFloor(ev)
+	}
 	s.clock.watch()
 	switch ev := ev.(type) {
 	case Start:
-		s.start(&ev.Recovered)
+		rec := ev.Recovered.loaded(&s.cfg)
+		s.floorWait = newFloorWait(s, rec)
+		if s.floorWait != nil {
+			return s.stepBelowFloor(Tick{})
+		}
+		s.start(rec)
 	case Tick:
 		s.heard = now.Mono.Add(-ev.Behind)
 	case Packet:
@@ -247,6 +256,23 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	default:
 		panic("an event is unknown to the core") // naming it would put every event on the heap
 	}
+	return s.endStep()
+}
+
+// stepBelowFloor is Step while the start is held back.
+func (s *Shard) stepBelowFloor(ev Event) []Effect {
+	w := s.floorWait
+	if isOver := w.step(ev); !isOver {
+		return s.effects
+	}
+	s.floorWait = nil
+	s.clock.watch()
+	s.start(&w.recovered)
+	return s.endStep()
+}
+
+// endStep does the work that an event has made due, and returns the step's effects.
+func (s *Shard) endStep() []Effect {
 	if s.refused == "" {
 		s.tick()
 		s.settle()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -54,7 +53,6 @@ type tiering struct {
 	writers    tier.Slots
 	restorer   *backup.Restorer // belongs to the metadata leader's Writer
 	maintainAt model.Mono
-	warned     bool // that the store is unused
 }
 
 func newTiering(s *Shard) tiering {
@@ -92,13 +90,6 @@ func (t *tiering) tick() {
 		return
 	}
 	settings, leads := tier.SettingsOf(s.Catalog()), s.Replica(model.MetaGroup).Leading()
-	if compat.Active(s.Catalog()) < compat.V2 {
-		if leads && !t.warned {
-			t.warned = true
-			s.note("the object store is not used yet: %v", tier.Feature.Check(s.Catalog()))
-		}
-		return
-	}
 	if leads && !settings.Marked && t.service.Ready() {
 		s.byGroup[model.MetaGroup].Ask(0, model.MetaGroup, &call.EnableTiering{Marked: true})
 	}
@@ -177,7 +168,7 @@ func (t *tiering) describe(m *member) (call.Response, *model.Error) {
 	if problem != nil {
 		status.Problem = problem.Error()
 	}
-	if status.Problem != "" && compat.Active(m.Catalog()) >= compat.V7 {
+	if status.Problem != "" {
 		status.Reads = reads
 	}
 	return status, nil

@@ -32,7 +32,7 @@ func (s *Shard) prepareUpgrade(v compat.Version) {
 // finalizeUpgrade has the metadata leader raise the cluster version once every node is prepared.
 func (s *Shard) finalizeUpgrade(m *member) {
 	target := s.upgrade.Advertisement().Prepared
-	if m.id != model.MetaGroup || !m.r.Leading() || target <= compat.Active(s.Catalog()) || s.now.Mono < s.finalizeAt {
+	if m.id != model.MetaGroup || !m.r.Leading() || target <= compat.Recorded(s.Catalog()) || s.now.Mono < s.finalizeAt {
 		return
 	}
 	for _, n := range s.Nodes() {
@@ -52,7 +52,7 @@ func (s *Shard) useVersion(v compat.Version) bool {
 	if v > s.upgrade.Directory().InUse {
 		s.peers.flush() // unfinished packets have the older header
 		for _, m := range s.members {
-			s.leaders.wake(m) // from version 6, it is not settled until its followers confirm the commit index
+			s.leaders.wake(m)
 		}
 	}
 	return s.upgrade.Use(v)
@@ -97,6 +97,23 @@ func (s *Shard) rejectOlder(p *peer) bool {
 			p.node.ID, p.versions.Supported, needed)
 	}
 	return true
+}
+
+// isBelowFloor reports whether a peer's release or its cluster is below compat.Floor, according to its hellos.
+func (p *peer) isBelowFloor() bool {
+	if p.cluster != 0 {
+		return p.versions.Prepared < compat.Floor
+	}
+	return p.versions.Supported < compat.Floor
+}
+
+// noteBelowFloor tells once why a node without a cluster neither joins a peer's, nor creates one with it.
+func (ps *peerSet) noteBelowFloor(p *peer) {
+	if !p.tooOld {
+		p.tooOld = true
+		ps.note("node %s is below cluster version %d; stop all nodes of its cluster and start them on this release",
+			p.node.ID, compat.Floor)
+	}
 }
 
 // Versions returns what the node last advertised for the data directory that the catalog

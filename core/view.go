@@ -49,8 +49,12 @@ func (s *Shard) Catalog() model.Catalog {
 	return s.meta.Catalog()
 }
 
-// Ready says that this node knows a leader of the meta group.
+// Ready says that this node knows a leader of the meta group, and that the cluster version has reached the floor.
 func (s *Shard) Ready() bool {
+	return s.knowsMetaLeader() && compat.Recorded(s.Catalog()) >= compat.Floor
+}
+
+func (s *Shard) knowsMetaLeader() bool {
 	r := s.Replica(model.MetaGroup)
 	if r == nil {
 		return false
@@ -130,7 +134,7 @@ func (s *Shard) Load() Load {
 	l.PiecesSent = s.peers.piecesSent
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
-		l.ClusterVersion = compat.Active(s.Catalog())
+		l.ClusterVersion = compat.Recorded(s.Catalog())
 		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()
 		l.ProducerNames = s.meta.ProducerNames()
 	}
@@ -303,9 +307,6 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			(&boots.Life{}).Code(c)
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
-		}
-		if compat.SentAtAnyVersion(body) {
-			continue
 		}
 		needed, err := compat.OfCall(body)
 		if v.CallVersion = max(v.CallVersion, needed); err != nil {

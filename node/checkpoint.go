@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk"
 )
@@ -71,11 +70,10 @@ func (h *Host) reached(cp *checkpoint, err error) {
 		generation: cp.Generation, durable: cp.durable}
 	old := h.manifest
 	stores := h.sortedStores()
-	version := compat.Active(h.shard.Catalog())
 	h.env.Run(Lane{Kind: LaneCheckpoint}, func() func() {
 		err := writeCheckpoint(h.cfg.FS, next, old, cp.Pieces)
 		if err == nil {
-			err = h.saveOpenSegments(stores, version)
+			err = h.saveOpenSegments(stores)
 		}
 		var freed []*store
 		if err == nil {

@@ -71,16 +71,11 @@ func (h *Host) verifyOpenSegments(r *Report) error {
 }
 
 // saveOpenSegments writes the file if its content has changed. It runs on the checkpoint's lane.
-func (h *Host) saveOpenSegments(stores []*store, version compat.Version) error {
-	if version < compat.V5 {
-		return nil
-	}
+func (h *Host) saveOpenSegments(stores []*store) error {
 	var list openSegments
 	for _, st := range stores {
 		indexes := st.SaveIndexes()
-		if version >= compat.V7 {
-			indexes.Closed = st.ClosedFiles()
-		}
+		indexes.Closed = st.ClosedFiles()
 		if !indexes.Empty() || len(indexes.Closed) > 0 {
 			list = append(list, groupIndexes{st.group, indexes})
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk/segment"
 )
 
-// From cluster version 3 on, the journal and the segments that its records refer to are synced at the
+// The journal and the segments that its records refer to are synced at the
 // same time. A crash can therefore leave a record without its batch. That is a torn write if nothing
 // shows that the record was durable, and corruption otherwise.
 //
@@ -37,12 +37,12 @@ func (h *Host) writeBatches(ws []*JournalWork) (syncs []func() error, err error)
 	return nil, h.together(syncs)
 }
 
-// onlyAppends reports whether the work is nothing but records of cluster version 3 or later. A new
-// generation would witness the records before it.
+// onlyAppends reports whether the work is nothing but records. A new generation
+// would witness the records before it.
 func (h *Host) onlyAppends(ws []*JournalWork) bool {
 	for _, w := range ws {
 		for i := range w.ops {
-			if w.ops[i].version.InUse < compat.V3 { // other operations have no version
+			if w.ops[i].version == (compat.Directory{}) { // other operations have no version
 				return false
 			}
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // Consumer is the kind of consumer that makes a pull. It decides how a shared subscription treats the pull's leases.
-// Nodes exchange it from cluster version 7. The numbers are stored.
+// The numbers are stored.
 type Consumer uint8
 
 // All but the first need Detached.
@@ -48,18 +48,9 @@ func DecodeConsumer(stated Consumer, isDetached bool, sequence uint64, b Buffere
 	return ConsumerDetached
 }
 
-// EncodeConsumer returns the fields of a pull's Grant and Deliver that say its kind at a cluster version.
-func EncodeConsumer(c *Pull, version compat.Version) (Consumer, Buffered) {
-	kind, buffered := DecodeConsumer(c.Consumer, c.Detached != nil, c.PullSequence, c.Buffered), c.Buffered
-	switch {
-	case version >= compat.V7:
-		return kind, buffered
-	case version < compat.V6:
-		return ConsumerNative, Buffered{}
-	case kind == ConsumerShare:
-		buffered.Stream = max(buffered.Stream, 1) // release 0.6.0 recognizes it by a stream without a sequence
-	}
-	return ConsumerNative, buffered
+// ConsumerKind returns the kind that a pull's Grant and Deliver state.
+func (c *Pull) ConsumerKind() Consumer {
+	return DecodeConsumer(c.Consumer, c.Detached != nil, c.PullSequence, c.Buffered)
 }
 
 // CheckConsumer refuses a pull whose other fields do not fit the kind that it states.

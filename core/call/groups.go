@@ -35,9 +35,6 @@ type GroupCall interface {
 	GroupName() string
 }
 
-// ConsumerGroups returns the feature that all these calls need.
-func ConsumerGroups() compat.Feature { return PropertiesOf(&JoinGroup{}).Feature() }
-
 // GroupCoordinator returns which of a cluster's coordinators holds a consumer group.
 func GroupCoordinator(name string, coordinators uint32) model.GroupID {
 	return model.FirstCoordinatorGroup + model.GroupID(xxhash.Sum64String(name)%uint64(coordinators))

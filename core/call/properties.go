@@ -93,8 +93,7 @@ func accepts(declared goType, v any) bool {
 	return declared.matches(v)
 }
 
-// Feature returns what the cluster must support for the call's type and its tagged fields. FeatureOf also
-// considers the other values in a metadata command.
+// Feature returns what the cluster must support for the call's type and its tagged fields.
 func (p Properties) Feature() compat.Feature {
 	fields, holder := p.taggedFields()
 	ofFields := fields.Feature(holder)

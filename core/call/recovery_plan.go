@@ -5,8 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the calls with which nodes plan a recovery. They are sent at cluster version 5 too; see
-// compat.SentAtAnyVersion.
+// This file has the calls with which nodes plan a recovery.
 
 // InspectNode asks a node for a NodeInspection.
 type InspectNode struct {

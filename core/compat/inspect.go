@@ -85,11 +85,3 @@ func OfCall(data []byte) (Version, error) {
 	ofKind, err := CallKind.Since(uint32(data[0]))
 	return max(ofFields, ofKind), err
 }
-
-// SentAtAnyVersion reports whether an encoded request or response may be sent before its cluster version is active.
-// That holds for the calls that plan a recovery, because a cluster without a quorum cannot finalize an upgrade. They
-// are never stored, and an older release responds with UNIMPLEMENTED.
-func SentAtAnyVersion(data []byte) bool {
-	const firstKind, lastKind = 172, 175
-	return len(data) > 0 && firstKind <= data[0] && data[0] <= lastKind
-}

@@ -96,7 +96,7 @@ var table = [...]struct {
 		{160, 160, V3}, // OwnAncestor
 		{161, 168, V5}, // recovery of a lost quorum
 		{169, 169, V6}, // UnreadExtended
-		{172, 175, V6}, // planning a recovery; see SentAtAnyVersion
+		{172, 175, V6}, // planning a recovery
 		{176, 176, V6}, // ConfirmAccess
 		{177, 177, V7}, // MessagesSkipped
 		{180, 184, V3}, // transfers between partitions, CreateStaging

@@ -40,10 +40,11 @@ func Latest() Version { return V8 }
 // Runs reports whether this release can run a cluster at version v.
 func (v Version) Runs() bool { return Floor <= v && v <= Latest() }
 
-// Active returns the cluster version recorded in a catalog. It returns V1 for a nil
-// catalog and for one without a ClusterVersion method. A node's catalog can lag behind
-// the cluster, so use the result only to decide what to propose or send.
-func Active(c model.Catalog) Version {
+// Active is the version at which a node acts.
+func Active(c model.Catalog) Version { return max(Recorded(c), Floor) }
+
+// Recorded returns the cluster version in a catalog.
+func Recorded(c model.Catalog) Version {
 	if v, ok := c.(interface{ ClusterVersion() Version }); ok {
 		return v.ClusterVersion()
 	}
@@ -57,9 +58,8 @@ type Feature struct {
 	Since Version
 }
 
-// Check returns FAILED_PRECONDITION if the catalog's cluster version lacks the feature.
-func (f Feature) Check(c model.Catalog) *model.Error {
-	active := Active(c)
+// Check returns FAILED_PRECONDITION if a cluster version lacks the feature.
+func (f Feature) Check(active Version) *model.Error {
 	if active >= f.Since {
 		return nil
 	}

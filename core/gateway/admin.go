@@ -17,7 +17,7 @@ import (
 // change asks meta for a change and waits until this node has applied it, so
 // that a client's next call here knows it.
 func (g *Gateway) change(rq *request, req call.Request, then func()) {
-	g.requireFeature(rq, call.FeatureOf(req), func() {
+	g.requireFeature(rq, call.PropertiesOf(req).Feature(), func() {
 		kafkagroup.CheckDeclaration(requestHost{g, rq}, req, func() {
 			g.enableTiering(rq, req, func() { g.sendChange(rq, req, then) })
 		})
@@ -181,9 +181,6 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	for i, cur := range d.Cursors {
 		p := &out.Partitions[i]
 		p.CursorState = cur
-		if !d.Health.Known() {
-			p.Obstacle = call.ObstacleOf(cur.Waits)
-		}
 		// The partition is complete once its publish rate is known.
 		finish := func() { countPublished(g, rq, t, p, &d.Health, finish) }
 		done := func(l *call.Located, err *model.Error) {
@@ -268,7 +265,7 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 		g.reply(rq, out, nil)
 		return
 	}
-	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Active(cat)
+	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Recorded(cat)
 	out.CutLinks = g.node.CutLinks()
 	for _, n := range cat.Nodes() {
 		supported, prepared := g.node.Versions(n)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -162,9 +161,6 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 
 // stampVerified replaces the stamp of a batch that can be decoded.
 func (g *Gateway) stampVerified(v batch.View, times batch.StampFlags) {
-	if compat.Active(g.h.Catalog()) < compat.V4 {
-		times = 0
-	}
 	v.StampWith(0, 0, batch.StampVerified|times&batch.StampTimes)
 }
 

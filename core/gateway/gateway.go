@@ -109,7 +109,7 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 	g.access.count(guarded, 1)
 	_, local := c.(*call.GetCluster)
 	local = local || namesLostNodes(c)
-	if needsPolicy := guarded != nil && guarded.Caller.Builtin == 0; (!local || needsPolicy) && g.h.Catalog() == nil {
+	if needsPolicy := guarded != nil && guarded.Caller.Builtin == 0; (!local || needsPolicy) && !g.hasCatalog(0) {
 		g.waitCatalog(rq, 0, func(err *model.Error) {
 			if err != nil {
 				g.reply(rq, nil, err)
@@ -127,6 +127,10 @@ func (g *Gateway) Request(id uint64, c call.Client, deadline model.Mono) {
 func (g *Gateway) RequestGroup(id uint64, to model.GroupID, req call.Request, deadline model.Mono) {
 	rq := &request{id: id, deadline: deadline, asks: map[uint64]*ask{}}
 	g.requests[id] = rq
+	if to == model.MetaGroup && g.h.Catalog() != nil && !g.hasCatalog(0) {
+		g.reply(rq, nil, g.behind()) // the leader can still run an earlier release, which would store the command
+		return
+	}
 	a := g.newAsk(rq, to, req, 0)
 	// A chunk is read for a caller that retries. It would time out meanwhile, and blame the partition's leader.
 	_, isRead := req.(*call.Read)
@@ -168,8 +172,7 @@ func (g *Gateway) forward(rq *request, group model.GroupID, req call.Request) {
 // dispatch runs a call if the cluster version has it.
 func (g *Gateway) dispatch(rq *request, c call.Client) {
 	feature := call.PropertiesOf(c).Feature()
-	// Publishes and pulls do not pay for the closure. A recovery checks the version itself, without a leader.
-	if feature == (compat.Feature{}) || namesLostNodes(c) {
+	if feature.Since <= compat.Floor { // publishes and pulls do not pay for the closure
 		g.handle(rq, c)
 		return
 	}
@@ -361,10 +364,10 @@ func (g *Gateway) wakeWaiters() {
 	if len(g.waiters) == 0 {
 		return
 	}
-	now, cat := g.h.Now(), g.h.Catalog()
+	now := g.h.Now()
 	var ready []waiter
 	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool {
-		if cat != nil && cat.Version() >= w.version || now >= w.timeout.due || g.h.DiskHangs() {
+		if g.hasCatalog(w.version) || now >= w.timeout.due || g.h.DiskHangs() {
 			g.timers.stop(w.timeout)
 			ready = append(ready, w)
 			return true
@@ -375,7 +378,7 @@ func (g *Gateway) wakeWaiters() {
 		if w.rq.done {
 			continue
 		}
-		if cat != nil && cat.Version() >= w.version {
+		if g.hasCatalog(w.version) {
 			w.then(nil)
 			continue
 		}
@@ -396,7 +399,7 @@ func (g *Gateway) behind() *model.Error {
 // waitCatalog runs then once this node has applied the version of meta, or with
 // an error when patience ends, or at once if the disk here hangs.
 func (g *Gateway) waitCatalog(rq *request, version uint64, then func(*model.Error)) {
-	if cat := g.h.Catalog(); cat != nil && cat.Version() >= version {
+	if g.hasCatalog(version) {
 		then(nil)
 		return
 	}

@@ -2,14 +2,19 @@ package gateway
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // extendLease gives more time for messages; without any it is the heartbeat.
 func (g *Gateway) extendLease(rq *request, c *call.ExtendLease) {
 	g.resolveExtension(rq, c, func(s *model.Subscription, req *call.ExtendLeases) {
-		g.extendWithoutReport(rq, s, req, &call.Empty{})
+		if len(req.Offsets) == 0 {
+			heartbeat := &call.Heartbeat{Target: req.Target, Member: req.Member, Generation: req.Generation}
+			askFor(g, rq, s.Coordinator, heartbeat, func(call.Response) { g.reply(rq, &call.Empty{}, nil) })
+			return
+		}
+		// It fails only if the leases of all named partitions have gone to other members.
+		askFor(g, rq, s.Coordinator, req, func(acked *call.Acked) { g.reply(rq, &call.Empty{}, allFailed(acked.Results)) })
 	})
 }
 
@@ -35,20 +40,10 @@ func extendUnread(g *Gateway, rq *request, c *call.ExtendUnread) {
 	})
 }
 
-// memberHeartbeat is extendLease with a report, once all coordinators can read one.
+// memberHeartbeat is extendLease with a report.
 func (g *Gateway) memberHeartbeat(rq *request, c *call.MemberHeartbeat) {
 	g.resolveExtension(rq, &c.ExtendLease, func(s *model.Subscription, req *call.ExtendLeases) {
-		if compat.Active(g.h.Catalog()) < compat.V5 {
-			g.extendWithoutReport(rq, s, req, &call.MemberHeartbeatResult{})
-			return
-		}
 		report := &call.ReportMember{ExtendLeases: *req, Report: c.Report}
-		if compat.Active(g.h.Catalog()) < compat.V6 {
-			report.Report.Drain = nil // the member keeps its messages until it leaves
-		}
-		if compat.Active(g.h.Catalog()) < compat.V7 {
-			report.Report.Handlers = call.Handlers{}
-		}
 		askFor(g, rq, s.Coordinator, report, func(a *call.Assignment) {
 			g.reply(rq, &call.MemberHeartbeatResult{Assignment: a}, nil)
 		})
@@ -65,21 +60,5 @@ func (g *Gateway) resolveExtension(rq *request, c *call.ExtendLease,
 	g.subscription(rq, c.Subscription, names, func(s *model.Subscription, _ *model.Topic) {
 		then(s, &call.ExtendLeases{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 			Offsets: c.Offsets, Deliveries: c.Deliveries, Extension: c.Extension})
-	})
-}
-
-// extendWithoutReport fails only if the leases of all named partitions have gone to other members.
-func (g *Gateway) extendWithoutReport(rq *request, s *model.Subscription, req *call.ExtendLeases,
-	result call.ClientResult) {
-	if len(req.Offsets) == 0 {
-		heartbeat := &call.Heartbeat{Target: req.Target, Member: req.Member, Generation: req.Generation}
-		g.ask(rq, s.Coordinator, heartbeat, 0, func(_ call.Response, err *model.Error) { g.reply(rq, result, err) })
-		return
-	}
-	g.ask(rq, s.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
-		if err == nil {
-			err = allFailed(resp.(*call.Acked).Results)
-		}
-		g.reply(rq, result, err)
 	})
 }

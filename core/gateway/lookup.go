@@ -26,7 +26,7 @@ func (g *Gateway) lookup(rq *request, c *call.Lookup) {
 			}
 		}
 		t, _ := catalog.TopicByID(s.Topic)
-		return &call.LookupResult{Topic: *t, Subscription: *s, ClusterVersion: compat.Active(catalog)}, nil
+		return &call.LookupResult{Topic: *t, Subscription: *s, ClusterVersion: compat.Recorded(catalog)}, nil
 	}
 	reply := func(r *call.LookupResult) { g.reply(rq, r, nil) }
 	if c.Fresh {

@@ -2,14 +2,11 @@ package gateway
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // namesHost implements producernames.Host.
 type namesHost struct{ requestHost }
-
-func (h namesHost) RequireFeature(f compat.Feature, then func()) { h.g.requireFeature(h.rq, f, then) }
 
 func (h namesHost) OpenName(name string, then func(*call.OpenProducerCallResult)) {
 	h.g.openThen(h.rq, &call.OpenProducerCall{Name: name},

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/gaps"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -235,10 +234,6 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			g.reply(rq, nil, err)
 			return
 		}
-		if err := c.Needs.Check(g.h.Catalog()); err != nil {
-			g.reply(rq, nil, model.Invalid("batch", "cannot be stored: %s", err.Message))
-			return
-		}
 		appendBatch := func() {
 			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
 				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
@@ -350,15 +345,12 @@ func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
 
 func (g *Gateway) openThen(rq *request, c *call.OpenProducerCall,
 	then func(*call.ProducerOpened, *call.OpenProducerCallResult)) {
-	reserves := c.ReserveEpochs && compat.Active(g.h.Catalog()) >= compat.V7
-	g.producerRequest(rq, c.Name, reserves, func(req call.Request) {
-		askFor(g, rq, model.MetaGroup, req, func(o *call.ProducerOpened) {
-			result := &call.OpenProducerCallResult{ID: o.ID, Epoch: o.Epoch}
-			if reserves {
-				result.LastEpoch = o.Epoch + model.ReservedEpochs - 1
-			}
-			then(o, result)
-		})
+	askFor(g, rq, model.MetaGroup, producerRequest(rq, c), func(o *call.ProducerOpened) {
+		result := &call.OpenProducerCallResult{ID: o.ID, Epoch: o.Epoch}
+		if c.ReserveEpochs {
+			result.LastEpoch = o.Epoch + model.ReservedEpochs - 1
+		}
+		then(o, result)
 	})
 }
 

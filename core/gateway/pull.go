@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
@@ -53,11 +52,11 @@ func validateScope(c *call.Pull) *model.Error {
 }
 
 // checkShareConsumer refuses Pull.Scope, Ack.WhileLeased and Nack.MemberLost where they cannot work.
-func checkShareConsumer(catalog model.Catalog, s *model.Subscription) *model.Error {
+func checkShareConsumer(s *model.Subscription) *model.Error {
 	if s.Settings.Mode != model.ModeShared {
 		return model.Errorf(model.FailedPrecondition, "subscription %s is not in shared mode", s.Ref())
 	}
-	return call.PropertiesOf(&call.BindShareGroup{}).Feature().Check(catalog)
+	return nil
 }
 
 // pullHost implements pull.Host for one request.
@@ -68,7 +67,7 @@ type pullHost struct {
 	timeout *timer // of Watch
 }
 
-// look finds the subscription in a catalog whose cluster version allows the pull.
+// look finds the subscription, if it allows the pull.
 func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
 	var scope named
 	if h.c.Scope != nil {
@@ -76,10 +75,7 @@ func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
 	}
 	found, err := lookSubscription(h.c.Subscription, scope)(catalog)
 	if err == nil && h.c.Scope != nil {
-		err = checkShareConsumer(catalog, found.s)
-	}
-	if err == nil && h.c.Detached != nil {
-		err = compat.Feature{Name: "a pull with detached leases", Since: compat.V2}.Check(catalog)
+		err = checkShareConsumer(found.s)
 	}
 	if err == nil {
 		err = call.CheckExactlyOnce(h.c.Subscription, &found.s.Settings, h.c.Buffered.On)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/authz"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
@@ -52,26 +51,16 @@ func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
 		for _, at := range c.Positions {
 			among[at.Partition] = append(among[at.Partition], at.Offset)
 		}
-		hasStatus := compat.Active(g.h.Catalog()) >= compat.V7
-		backlog := dlq.Backlog(g.h.Catalog(), t, hasStatus)
+		backlog := dlq.Backlog(g.h.Catalog(), t)
 		ask := func(p model.Partition) call.Request {
-			return &call.ListOpen{From: passed[p], Retained: true, Among: among[p], DeadLetters: hasStatus}
-		}
-		if compat.Active(g.h.Catalog()) < compat.V3 { // no offset is closed yet
-			ask = func(p model.Partition) call.Request { return bounds(p) }
+			return &call.ListOpen{From: passed[p], Retained: true, Among: among[p], DeadLetters: true}
 		}
 		g.onEach(rq, t, allPartitions(t), ask, func(responses []call.Response) {
 			out, open := &call.GetRedriveResult{Backlog: backlog}, map[call.PartitionOffset]bool{}
 			for i, resp := range responses {
 				p := model.Partition(i)
-				o, ok := resp.(*call.OpenOffsets)
-				if !ok {
-					o = allOpen(resp.(*call.Located), passed[p], among[p])
-				}
+				o := resp.(*call.OpenOffsets)
 				out.Waiting += o.Count
-				if !hasStatus {
-					o.DeadLetters.Waiting = o.Count
-				}
 				out.Backlog.Add(o.DeadLetters)
 				for _, offset := range o.Offsets {
 					open[call.PartitionOffset{Partition: p, Offset: offset}] = true
@@ -83,12 +72,6 @@ func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
 			g.reply(rq, out, nil)
 		})
 	})
-}
-
-func allOpen(l *call.Located, from model.Offset, among []model.Offset) *call.OpenOffsets {
-	from = min(max(from, l.LogStart), l.HighWatermark)
-	return &call.OpenOffsets{Count: uint64(l.HighWatermark - from),
-		Offsets: slices.DeleteFunc(among, func(o model.Offset) bool { return o < from || o >= l.HighWatermark })}
 }
 
 // redrive reads open dead letters and has their partition transfer them. The partition refuses if

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -108,26 +107,7 @@ func (g *Gateway) try(a *ask) {
 	a.node, a.inFlight, a.asked, a.mark = node, true, g.h.Now(), 0
 	a.due = min(a.asked.Add(a.wait+g.cfg.TryTimeout), a.deadline)
 	g.schedule(a)
-	g.h.Ask(node, a.id, a.group, g.encodable(node, a.req))
-}
-
-// encodable removes the message count from a read for another node before cluster version 3.
-// The response may then hold more messages, which its receiver cuts like a large batch.
-func (g *Gateway) encodable(to model.NodeID, req call.Request) call.Request {
-	if to == g.h.Self() || compat.Active(g.h.Catalog()) >= compat.V3 {
-		return req
-	}
-	switch r := req.(type) {
-	case *call.Read:
-		plain := *r
-		plain.MaxMessages = 0
-		return &plain
-	case *call.FollowerRead:
-		plain := *r
-		plain.MaxMessages = 0
-		return &plain
-	}
-	return req
+	g.h.Ask(node, a.id, a.group, a.req)
 }
 
 // near says whether a call is first tried at the replica here. What is not the newest

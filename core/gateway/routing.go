@@ -56,7 +56,7 @@ func (g *Gateway) routing(rq *request, c *call.GetRouting) *call.GetRoutingResul
 	catalog := g.h.Catalog()
 	nodes := catalog.Nodes()
 	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.canForward(model.MetaGroup),
-		ClusterVersion: compat.Active(catalog)}
+		ClusterVersion: compat.Recorded(catalog)}
 	for _, b := range model.BrokersOf(catalog) {
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
 			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack,

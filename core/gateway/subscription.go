@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -35,7 +34,7 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 	look := func(catalog model.Catalog) (subscribed, *model.Error) {
 		found, err := lookSubscription(c.Subscription, names)(catalog)
 		if err == nil && c.WhileLeased {
-			err = checkShareConsumer(catalog, found.s)
+			err = checkShareConsumer(found.s)
 		}
 		return found, err
 	}
@@ -44,11 +43,6 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			upTo, _ := within(parts, c.UpTo, nil)
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
-			// From version 6 on the coordinator decides, which may know of exactly-once delivery before this node.
-			version := compat.Active(g.h.Catalog())
-			if version < compat.V5 || (version == compat.V5 && !s.Settings.KeyOrdered) {
-				deliveries = nil
-			}
 			return &call.AckCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				UpTo: upTo, Offsets: offsets, Ends: ends, Deliveries: deliveries, WhileLeased: c.WhileLeased}
 		}
@@ -74,29 +68,29 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 	look := func(catalog model.Catalog) (subscribed, *model.Error) {
 		found, err := lookSubscription(c.Subscription, names)(catalog)
 		if err == nil && c.Reject {
-			err = checkReject(catalog, found.s)
+			err = checkReject(found.s)
 		}
 		if err == nil && c.MemberLost {
-			err = checkShareConsumer(catalog, found.s)
+			err = checkShareConsumer(found.s)
 		}
 		return found, err
 	}
 	find(g, rq, look, func(f subscribed) {
-		s, t, v3 := f.s, f.t, compat.Active(g.h.Catalog()) >= compat.V3
+		s, t := f.s, f.t
 		var detail *call.NackDetail
 		unsent := c.Unsent && s.Settings.Mode == model.ModeShared // in ordered mode every nack uses an attempt
-		if !unsent && (c.Reject || c.Error != "" && v3) {
+		if !unsent && (c.Reject || c.Error != "") {
 			detail = &call.NackDetail{Error: call.NackError(c.Error), Reject: c.Reject}
 		}
 		var unavailable string
-		if unsent && compat.Active(g.h.Catalog()) >= compat.V6 {
+		if unsent {
 			unavailable = call.NackError(c.Error)
 		}
 		req := func(parts []model.Partition, ends []call.PartitionOffset) call.Request {
 			offsets, deliveries := within(parts, c.Offsets, c.Deliveries)
 			return &call.NackCursors{Target: g.targetOf(s), Member: c.Member, Generation: c.Generation,
 				Offsets: offsets, Deliveries: deliveries, Delay: c.Delay, Ends: ends,
-				Sequence: c.Sequence, Unsent: unsent && v3, Detail: detail, Unavailable: unavailable,
+				Sequence: c.Sequence, Unsent: unsent, Detail: detail, Unavailable: unavailable,
 				MemberLost: c.MemberLost && !unsent && !c.Reject}
 		}
 		g.askChecked(rq, s, t, req, func(results []call.AckResult) {
@@ -105,12 +99,12 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 	})
 }
 
-func checkReject(catalog model.Catalog, s *model.Subscription) *model.Error {
+func checkReject(s *model.Subscription) *model.Error {
 	if s.Settings.MaxAttempts == 0 {
 		return model.Errorf(model.FailedPrecondition,
 			"cannot reject: subscription %s has no dead-letter topic; set one, or nack the message", s.Ref())
 	}
-	return compat.Feature{Name: "rejecting a message", Since: compat.V3}.Check(catalog)
+	return nil
 }
 
 func firstFailed(rs []call.AckResult) *model.Error {

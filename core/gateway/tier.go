@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -11,7 +10,7 @@ import (
 // created right after the start gets the default local retention.
 func (g *Gateway) enableTiering(rq *request, req call.Request, then func()) {
 	_, creates := call.Unwrap(req).(*call.CreateTopic)
-	if c := g.h.Catalog(); !creates || !g.cfg.ObjectStore || compat.Active(c) < compat.V2 || tier.SettingsOf(c).Enabled() {
+	if !creates || !g.cfg.ObjectStore || tier.SettingsOf(g.h.Catalog()).Enabled() {
 		then()
 		return
 	}

@@ -13,12 +13,19 @@ import (
 // requireFeature runs then if the cluster version has the feature. The local catalog may
 // be stale, so it is refreshed before the request is refused.
 func (g *Gateway) requireFeature(rq *request, f compat.Feature, then func()) {
-	if f.Check(g.h.Catalog()) == nil {
+	if f.Since <= compat.Floor || f.Check(compat.Recorded(g.h.Catalog())) == nil {
 		then()
 		return
 	}
-	fresh(g, rq, func(c model.Catalog) (struct{}, *model.Error) { return struct{}{}, f.Check(c) },
-		func(struct{}) { then() })
+	check := func(c model.Catalog) (struct{}, *model.Error) { return struct{}{}, f.Check(compat.Recorded(c)) }
+	fresh(g, rq, check, func(struct{}) { then() })
+}
+
+// hasCatalog reports whether the catalog has reached a version of its own, and the floor of cluster versions. Until
+// then it would take a request by the rules of an earlier release.
+func (g *Gateway) hasCatalog(version uint64) bool {
+	c := g.h.Catalog()
+	return c != nil && c.Version() >= version && compat.Recorded(c) >= compat.Floor
 }
 
 func (g *Gateway) upgradeCluster(rq *request, c *call.UpgradeCluster) {

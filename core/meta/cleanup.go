@@ -6,7 +6,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // A topic that was ever compacted has a chunk topic, which follows its name, partitions and
@@ -71,11 +70,5 @@ func (s *state) renameChunks(from, to string) {
 		t.Name = model.ChunkTopicName(to)
 		s.freeTopicName(old)
 		s.putTopic(&t)
-	}
-}
-
-func (s *state) codeCleanup(c *wire.Codec) {
-	for _, t := range s.topics {
-		call.CodeCleanup(c, &t.Cleanup)
 	}
 }

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -31,7 +30,7 @@ func (s *state) setKafkaLeaders(r *call.SetKafkaLeaders) {
 // presetKafkaLeaders records the preferred leaders of new partitions. Those usually win the first election, so the
 // first clients of a topic see no change of epoch.
 func (s *state) presetKafkaLeaders(t *model.Topic, groups []*model.Group) {
-	if s.clusterVersion < compat.V5 || t.IsHidden() {
+	if !s.recordsKafkaLeaders() || t.IsHidden() {
 		return
 	}
 	for _, g := range groups {

@@ -28,6 +28,8 @@ type Machine struct {
 	sequence uint64
 	pending  []waiting
 	barriers []group.Ref
+	// hasRaised is set once this leader has proposed compat.Floor.
+	hasRaised bool
 }
 
 // waiting is a request whose entry was proposed.
@@ -99,6 +101,9 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	case !h.Leading():
 		h.Reply(ref, nil, h.NotLeader())
 		return
+	case !m.raiseToFloor(h):
+		h.Reply(ref, nil, logIsBusy())
+		return
 	case len(m.pending)+len(m.barriers) >= maxWaiting:
 		h.Reply(ref, nil, throttled("%d metadata requests are already waiting", maxWaiting))
 		return
@@ -112,13 +117,16 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 		h.Reply(ref, nil, err)
 		return
 	}
-	cmd := command{sequence: m.sequence + 1, request: call.Encode(nil, req)}
-	if len(cmd.request) > maxWholeRequestBytes {
-		if err := largeRequests.Check(m.state); err != nil {
-			h.Reply(ref, nil, err)
-			return
-		}
+	if !m.propose(h, req) {
+		h.Reply(ref, nil, logIsBusy())
+		return
 	}
+	m.pending = append(m.pending, waiting{sequence: m.sequence, ref: ref})
+}
+
+// propose reports whether raft has taken the request.
+func (m *Machine) propose(h group.Host, req call.Request) bool {
+	cmd := command{sequence: m.sequence + 1, request: call.Encode(nil, req)}
 	if h.WallTrusted() {
 		cmd.wall = h.Wall()
 	} else if clocks, ok := h.(medianClock); ok {
@@ -126,11 +134,14 @@ func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 		cmd.wall = clocks.MedianWall()
 	}
 	if !h.Propose(wire.Encode(&cmd)) {
-		h.Reply(ref, nil, throttled("the metadata log is not accepting changes right now"))
-		return
+		return false
 	}
 	m.sequence++
-	m.pending = append(m.pending, waiting{sequence: m.sequence, ref: ref})
+	return true
+}
+
+func logIsBusy() *model.Error {
+	return throttled("the metadata log is not accepting changes right now")
 }
 
 // medianClock is a host that knows the other nodes' clocks.
@@ -233,7 +244,10 @@ func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
 }
 
 // LeaderStart implements group.Machine. Everything a leader needs is in the state.
-func (m *Machine) LeaderStart(group.Host) { m.pending, m.barriers = nil, nil }
+func (m *Machine) LeaderStart(h group.Host) {
+	m.pending, m.barriers, m.hasRaised = nil, nil, false
+	m.raiseToFloor(h)
+}
 
 // LeaderStop implements group.Machine.
 func (m *Machine) LeaderStop(h group.Host) {
@@ -275,5 +289,9 @@ func (m *Machine) ReadDone(group.Host, uint64, []byte, *model.Error) {}
 // CatalogChanged implements group.Machine; the catalog is meta itself.
 func (m *Machine) CatalogChanged(group.Host) {}
 
-// Tick implements group.Machine; meta asks for no wake-up.
-func (m *Machine) Tick(group.Host) {}
+// Tick implements group.Machine.
+func (m *Machine) Tick(h group.Host) {
+	if h.Leading() {
+		m.raiseToFloor(h)
+	}
+}

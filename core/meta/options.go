@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // maxAllLabelBytes bounds the labels, aliases and Kafka configuration of the whole catalog.
@@ -180,24 +179,4 @@ func labelBytes(labels model.Labels) (n int) {
 		n += len(l.Key) + len(l.Value) + overheadBytes
 	}
 	return n
-}
-
-// codeOptions encodes or decodes the version 2 fields of topics and subscriptions.
-func (s *state) codeOptions(c *wire.Codec) {
-	for _, t := range s.topics {
-		call.CodeLabels(c, &t.Labels)
-		wire.Uint(c, &t.Token)
-		c.Duration(&t.SubscriptionRetention)
-		c.Bool(&t.Detached)
-		if t.IsStaging() { // from cluster version 3 on
-			wire.Slice(c, &t.RestoredEnds, wire.Uint[model.Offset])
-		}
-	}
-	for _, d := range s.subscriptions {
-		call.CodeLabels(c, &d.Labels)
-		wire.Uint(c, &d.Token)
-		wire.String(c, &d.Alias)
-		c.Duration(&d.Retention)
-		wire.String(c, &d.DetachedTopic)
-	}
 }

@@ -54,7 +54,7 @@ func (s *state) load() *load {
 	if !s.reconciler.Active() { // the reconciler balances each kind separately
 		classes = append(classes, classSystem)
 	}
-	if !reconcile.Colocates(s) { // else a hidden group follows its owner
+	if !s.colocatesHiddenTopics() { // else a hidden group follows its owner
 		classes = append(classes, classHidden)
 	}
 	for i, node := range s.nodes {

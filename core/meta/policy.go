@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/auth"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -13,10 +12,10 @@ import (
 // Apply reads it.
 const expiredTokensStay = 30 * 24 * time.Hour
 
-// changePolicy applies a change. From cluster version 7, a new token also removes those that expired long ago.
+// changePolicy applies a change. A new token also removes those that expired long ago.
 func (s *state) changePolicy(c *auth.Change) (err *model.Error) {
 	s.policy, err = s.policy.Apply(c, s.version)
-	if err != nil || c.Op != auth.CreateToken || s.clusterVersion < compat.V7 {
+	if err != nil || c.Op != auth.CreateToken || !s.removesExpiredTokens() {
 		return err
 	}
 	// The two times come from the node that took the request and from the leader. One clock that is ahead must not

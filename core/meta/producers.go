@@ -3,11 +3,9 @@ package meta
 import (
 	"cmp"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -97,7 +95,7 @@ func (s *state) openProducer(r *call.OpenProducer) (call.Response, *model.Error)
 	}
 	first := p.epoch + 1
 	p.epoch += epochs
-	if s.clusterVersion >= compat.V7 {
+	if s.recordsUseOfNames() {
 		p.used = next
 	}
 	s.producers.update(p)
@@ -106,7 +104,7 @@ func (s *state) openProducer(r *call.OpenProducer) (call.Response, *model.Error)
 
 func (s *state) makeRoomForName() {
 	l := &s.producers
-	if s.clusterVersion < compat.V7 {
+	if !s.recordsUseOfNames() {
 		if l.entries >= s.maxNames() {
 			s.forgetProducers(s.maxNames() / 2)
 		}
@@ -123,38 +121,13 @@ func (s *state) makeRoomForName() {
 	s.names.forgotten[kind]++
 }
 
-// forgetProducers is the rule before cluster version 7. It forgets so many of the names, the oldest first: of those
-// that were opened but once, and then of the others.
-func (s *state) forgetProducers(left int) {
-	list := slices.AppendSeq(make([]producer, 0, s.producers.entries), s.producers.all())
-	for _, all := range []bool{false, true} {
-		for i := 0; i < len(list) && left > 0; i++ {
-			if p := &list[i]; p.name != "" && (all || p.epoch == 1) {
-				s.names.forgotten[kindOfName(p.name)]++
-				*p = producer{epoch: 1, id: p.id}
-				left--
-			}
-		}
-	}
-	s.producers = producerList{}
-	for i, p := range list {
-		runContinues := i+1 < len(list) && list[i+1].name == ""
-		switch {
-		case p.name != "":
-			s.producers.push(p)
-		case !runContinues:
-			s.producers.skip(p.id - s.lastProducer())
-		}
-	}
-}
-
 // ProducerToRenew returns the named producer behind an ID, and whether a publish should renew its name.
 func (s *state) ProducerToRenew(id model.ProducerID) (model.ProducerID, bool) {
 	if issuer, _, anonymous := id.Issuer(); anonymous {
 		id = issuer // its name says who owns the anonymous ID
 	}
 	p, ok := s.producers.named(id)
-	if !ok || s.clusterVersion < compat.V7 {
+	if !ok {
 		return 0, false
 	}
 	addedSince := s.lastProducer() + 1 - p.used
@@ -198,15 +171,11 @@ type NameCounts struct {
 // ProducerNames counts the names.
 func (m *Machine) ProducerNames() NameCounts {
 	s := m.state
-	counted := s.producers.names[chosenName]
-	if s.clusterVersion < compat.V7 {
-		counted = s.producers.entries
-	}
 	return NameCounts{
 		Random:          s.producers.names[randomName],
 		Chosen:          s.producers.names[chosenName],
 		RandomForgotten: s.names.forgotten[randomName],
 		ChosenForgotten: s.names.forgotten[chosenName],
-		RoomUsed:        float64(counted) / float64(s.maxNames()),
+		RoomUsed:        float64(s.producers.names[chosenName]) / float64(s.maxNames()),
 	}
 }

@@ -3,10 +3,7 @@ package meta
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // maxPushSubscriptions bounds the workers of a node, which may coordinate all subscriptions.
@@ -25,7 +22,7 @@ func (s *state) checkPushLimit(before, after model.Push) *model.Error {
 
 // notePushChange maintains a subscription's PushChanged.
 func (s *state) notePushChange(d *model.Subscription, before model.Push) {
-	if d.Settings.Push != before && s.clusterVersion >= compat.V6 {
+	if d.Settings.Push != before && s.recordsAccessChanges() {
 		d.PushChanged = s.version
 	}
 }
@@ -37,16 +34,6 @@ func comparePush(diff *differences, there, asked model.Push) {
 	}
 	if there.Principal = asked.Principal; there != asked {
 		*diff = append(*diff, "push differs")
-	}
-}
-
-// codePush encodes or decodes the version 3 fields of subscriptions.
-func (s *state) codePush(c *wire.Codec) {
-	for _, d := range s.subscriptions {
-		set := d.Settings.Push.URL != ""
-		if c.Bool(&set); set {
-			call.CodePush(c, &d.Settings.Push)
-		}
 	}
 }
 

@@ -61,17 +61,3 @@ func (s *state) codeRecords(c *wire.Codec) {
 	}))
 	s.codeBrokers(c)
 }
-
-// codeRecordsBeforeTags has the frozen layouts, in which each cluster version adds passes over the records.
-func (s *state) codeRecordsBeforeTags(c *wire.Codec) {
-	wire.Slice(c, &s.topics, pointed(codeTopic))
-	wire.Slice(c, &s.subscriptions, pointed(codeSubscription))
-	if s.clusterVersion >= compat.V2 {
-		s.codeOptions(c)
-	}
-	if s.clusterVersion >= compat.V3 {
-		s.codePush(c)
-		s.codeBrokers(c)
-		s.codeCleanup(c)
-	}
-}

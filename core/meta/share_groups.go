@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -87,20 +86,6 @@ func withGroupExpiry(set model.SubscriptionSettings) model.SubscriptionSettings 
 		set.ExpireWhenUnusedIn = model.GroupRetention
 	}
 	return set
-}
-
-// addGroupExpiries precedes an upgrade, for the subscriptions from before cluster version 7. Their time starts now.
-func (s *state) addGroupExpiries(next compat.Version) {
-	if s.clusterVersion >= compat.V7 || next < compat.V7 {
-		return
-	}
-	for _, old := range s.Subscriptions() {
-		d := *old
-		d.Settings = withGroupExpiry(d.Settings)
-		if d.Settings != old.Settings {
-			s.change(d)
-		}
-	}
 }
 
 // endsGroupExpiry reports whether an update declares a group's subscription, and so takes back withGroupExpiry.

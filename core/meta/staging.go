@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +24,7 @@ func (s *state) createStaging(r *call.CreateStaging) *model.Error {
 // placeWithOwner moves the new groups of a hidden topic to the nodes of the topic that it belongs to.
 // If those are changing or unfit, a group keeps its place, and the reconciler moves it later.
 func (s *state) placeWithOwner(t *model.Topic, groups []*model.Group) {
-	if !t.IsHidden() || !reconcile.Colocates(s) {
+	if !t.IsHidden() || !s.colocatesHiddenTopics() {
 		return
 	}
 	unfit := func(r model.Replica) bool {

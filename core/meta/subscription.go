@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -22,7 +21,7 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	}
 	ref, settings := r.Topic+"/"+r.Name, subscriptionDefaults(r.Settings)
 	settings.Push, _ = model.Push{}.Patch(settings.Push) // validate has checked it
-	if s.clusterVersion >= compat.V7 {
+	if s.expiresGroupSubscriptions() {
 		settings = withGroupExpiry(settings)
 	}
 	if d, ok := s.Subscription(ref); ok {

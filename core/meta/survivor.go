@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -68,6 +69,7 @@ func Recover(m *Machine, r Recovery) error {
 		access.losses(s)...)
 	s.version = r.Version
 	s.clock = max(s.clock, r.Now)
+	s.setClusterVersion(compat.Floor) // the snapshots of lower versions drop the record of a recovery
 	if s.policy.Suspended {
 		s.policy.Version = s.version
 	}

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +24,7 @@ func carryOverAccess(own, saved *state, unconfirmed uint64) accessReview {
 	}
 	review := accessReview{currentAt: own.clock}
 	policy := own.policy
-	if saved.clusterVersion >= compat.V6 {
+	if saved.recordsAccessChanges() {
 		isCurrent := isSameChange(own.policy.Version, saved.policy.Version)
 		if isCurrent {
 			review.currentAt = saved.clock
@@ -40,7 +39,7 @@ func carryOverAccess(own, saved *state, unconfirmed uint64) accessReview {
 		}
 		known, isKnown := own.SubscriptionByID(d.ID)
 		isCurrent := isKnown && d.Settings.Push == known.Settings.Push.ForBackup()
-		if isCurrent && own.clusterVersion >= compat.V6 {
+		if isCurrent && own.recordsAccessChanges() {
 			isCurrent = isSameChange(known.PushChanged, d.PushChanged)
 		} else if isCurrent {
 			isCurrent = isSameChange(known.Changed, d.Changed) // any change can be one of the URL

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -29,11 +28,9 @@ func (m *Machine) BackupState() []byte {
 	}
 	s := *m.state
 	s.policy = auth.Policy{} // a restore must not bring back revoked access
-	if s.clusterVersion >= compat.V6 {
-		// These tell a recovery whether a survivor's policy is current.
-		s.policy.Version = m.state.policy.Version
-		s.policy.Suspended = m.state.policy.Suspended
-	}
+	// These tell a recovery whether a survivor's policy is current.
+	s.policy.Version = m.state.policy.Version
+	s.policy.Suspended = m.state.policy.Suspended
 	s.subscriptions = withoutPushCredentials(s.subscriptions)
 	// No restore imports the report, so its place carries what DescribeSource returns.
 	_, ancestors := s.origin.Report.Notes()

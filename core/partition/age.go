@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -49,7 +48,7 @@ func (l *leader) knowsAges(h host.Group) bool { return h.WallTrusted() || l.cloc
 func (m *Machine) forgetSilent(h host.Group, silence time.Duration) bool {
 	l := m.lead
 	now := l.ages(h)
-	if l.expiring || now.stoppedFor == 0 || compat.Active(h.Catalog()) < compat.V5 {
+	if l.expiring || now.stoppedFor == 0 {
 		return false
 	}
 	var silent []model.ProducerID

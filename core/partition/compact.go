@@ -3,7 +3,6 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
@@ -237,7 +236,7 @@ func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, fr
 		m.placed(h, r, joinViews(views), nil)
 	default:
 		res := m.sparseResult(r, views)
-		res.Compressed = chunk.Compressed && compat.Active(h.Catalog()) >= compat.V4
+		res.Compressed = chunk.Compressed
 		m.give(h, r, res)
 	}
 }

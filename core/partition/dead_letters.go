@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -24,7 +23,7 @@ func waitingEndOf(h host.Group, m *Machine, c *command, ref group.Ref) model.Off
 	case cmdDelete:
 		deletesByRetention = ref == nobody // otherwise a client deletes the records on purpose
 	}
-	if !deletesByRetention || compat.Active(h.Catalog()) < compat.V7 {
+	if !deletesByRetention || h.Catalog() == nil {
 		return 0
 	}
 	t, ok := h.Catalog().TopicByID(m.cfg.Topic)

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -26,7 +25,7 @@ const (
 // proposeShorten proposes to drop the older batches of the producers that have become idle.
 func proposeShorten(h host.Group, m *Machine) {
 	l := m.lead
-	if l.shortening || compat.Active(h.Catalog()) < compat.V7 {
+	if l.shortening {
 		return
 	}
 	now := l.ages(h)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -32,7 +31,7 @@ func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
 		return
 	}
-	if err := cmp.Or(m.importOutbox(h, &c), importTimes(h, &c)); err != nil {
+	if err := cmp.Or(m.importOutbox(h, &c), importTimes(&c)); err != nil {
 		h.Reply(ref, nil, model.Invalid("manifest", "%v", err))
 		return
 	}
@@ -80,9 +79,8 @@ func (m *Machine) importOutbox(h host.Group, c *command) error {
 }
 
 // importTimes adapts an import command to the backup's time index.
-func importTimes(h host.Group, c *command) error {
-	// A partition's manifest can be from a later cluster version than the catalog's, which decides about a restore.
-	if len(c.backup.Times) == 0 || compat.Active(h.Catalog()) < compat.V4 {
+func importTimes(c *command) error {
+	if len(c.backup.Times) == 0 {
 		c.backup.Times = nil
 		return nil
 	}

@@ -38,8 +38,7 @@ type leader struct {
 	fresh   int                         // of those, the ones the applied table lacks
 	expired model.Wall                  // producers not active since are forgotten by a proposed expiry
 
-	forgetting  []model.ProducerID // those of a cmdForget that is under way, sorted
-	keepsFences bool               // of the expiry that was proposed last
+	forgetting []model.ProducerID // those of a cmdForget that is under way, sorted
 
 	queue   []*proposal // proposed and not applied, in order; live ones are queue[head:]
 	head    int
@@ -132,7 +131,7 @@ func (l *leader) standing(s *state, id model.ProducerID) standing {
 	switch {
 	case !isExpiring:
 		return known
-	case l.keepsFences && leavesFence(id, known.epoch):
+	case leavesFence(id, known.epoch):
 		return standing{epoch: known.epoch}
 	}
 	return standing{}

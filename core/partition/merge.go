@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -9,7 +8,7 @@ import (
 
 // proposeMerge keeps the segment list within Limits.MaxSegments.
 func (m *Machine) proposeMerge(h host.Group) {
-	if limit := m.cfg.Limits.MaxSegments; len(m.st.segments) > limit && compat.Active(h.Catalog()) >= compat.V2 {
+	if limit := m.cfg.Limits.MaxSegments; len(m.st.segments) > limit {
 		h.Probe(probe.SegmentsMerged)
 		m.propose(h, nobody, command{kind: cmdMerge, parts: uint32(limit / 8)})
 	}

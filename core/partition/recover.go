@@ -39,7 +39,7 @@ func Recover(m *Machine, given group.Host, r Recovery) (model.Offset, error) {
 		if err := wire.Decode(r.Manifest, &c.backup); err != nil {
 			return 0, fmt.Errorf("decode the manifest: %w", err)
 		}
-		if err := cmp.Or(m.importOutbox(h, &c), importTimes(h, &c)); err != nil {
+		if err := cmp.Or(m.importOutbox(h, &c), importTimes(&c)); err != nil {
 			return 0, fmt.Errorf("decode the manifest: %w", err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -85,11 +84,11 @@ func (m *Machine) tend(h host.Group) {
 
 // proposeExpiry proposes a command that forgets producers, and reports whether raft took it.
 func proposeExpiry(h host.Group, m *Machine, c command) bool {
-	c.keepsFences = compat.Active(h.Catalog()) >= compat.V7
+	c.keepsFences = true
 	if m.propose(h, nobody, c) == nil {
 		return false
 	}
-	m.lead.expiring, m.lead.keepsFences = true, c.keepsFences
+	m.lead.expiring = true
 	return true
 }
 
@@ -192,7 +191,7 @@ func (m *Machine) due(h host.Group) model.Mono {
 	if last, ok := m.st.producers.silentSince(); ok {
 		sooner(now.Aged-last, model.ProducerExpiry+expireSlack)
 	}
-	if p := m.st.producers.oldest; p != nil && compat.Active(h.Catalog()) >= compat.V7 {
+	if p := m.st.producers.oldest; p != nil {
 		sooner(now.Aged-p.last, model.ProducerIdle+expireSlack)
 	}
 	if wait < 0 {

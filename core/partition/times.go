@@ -3,7 +3,6 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
@@ -20,9 +19,6 @@ func usesLogAppendTime(h host.Group, topic model.TopicID) bool {
 
 // stampTimes returns the batch.StampTimes that a leader stores with a batch.
 func stampTimes(h host.Group, topic model.TopicID, v batch.View) batch.StampFlags {
-	if compat.Active(h.Catalog()) < compat.V4 {
-		return 0
-	}
 	if usesLogAppendTime(h, topic) {
 		return batch.StampLogAppendTime
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
@@ -347,11 +346,7 @@ func (s stagingLog) Transfer(t *call.Transfer, done func(*model.Error)) {
 }
 
 func (s stagingLog) CanTrim(before model.Offset) bool {
-	if before < s.st.localStart() {
-		// The leaders of earlier releases would try to read the deleted records.
-		return compat.Active(s.h.Catalog()) >= compat.V4
-	}
-	return s.StartsSegment(before)
+	return before < s.st.localStart() || s.StartsSegment(before)
 }
 
 func (s stagingLog) Trim(before model.Offset) {

@@ -1,14 +1,13 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 )
 
 // warnings lists the background work that has paused or failed, unless the status has a field for it.
 func (m *Machine) warnings(h host.Group) (found []string) {
 	l := m.lead
-	if l == nil || compat.Active(h.Catalog()) < compat.V5 {
+	if l == nil {
 		return nil
 	}
 	if l.clock.Untrusted && !h.WallTrusted() {

@@ -132,7 +132,6 @@ const (
 	FollowerLate        Point = "watcher gets a report because its replica is late"
 	WatchMoved          Point = "watched partition is not led by the node asked"
 	WatchReplaced       Point = "watch session fails"
-	WatchByRead         Point = "partition watched by a read, in an older cluster"
 )
 
 // Subscriptions.
@@ -185,7 +184,7 @@ func Points() []Point {
 		ReadOvertaken, SegmentRolledBySize, SegmentRolledByAge, Trimmed,
 		TriedAgain, OutcomeUnknown, HintFollowed, ReadNear, NotForwarded, RefusedAfterUnknown, NoLeader, SplitAnew,
 		PullReplayed, PullOvertaken, PullAnew, PullSkips, PullNearer, PullOverlapped,
-		GrantIncremental, ReportDeferred, FollowerLate, WatchMoved, WatchReplaced, WatchByRead,
+		GrantIncremental, ReportDeferred, FollowerLate, WatchMoved, WatchReplaced,
 		SubscriptionExpired, NackProposed, StateFull,
 		MemberTaken, PartitionReleased, SeekAwaitsHandlers,
 	}

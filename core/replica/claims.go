@@ -65,7 +65,7 @@ func (r *Replica) SharesWith(node model.NodeID) bool {
 
 // announceStepDown ends the leader's claims.
 func (r *Replica) announceStepDown() {
-	if !r.backsOff() && !r.comparesClaims() {
+	if !r.comparesClaims() {
 		return
 	}
 	for _, p := range r.cfg.Group.Replicas {
@@ -81,7 +81,7 @@ func (r *Replica) Release(term uint64) {
 	if term != r.term || r.role != raft.StateFollower {
 		return
 	}
-	r.clock.endClaim(r, r.s.Now().Add(r.cfg.Election))
+	r.clock.endClaim(r.s.Now().Add(r.cfg.Election))
 	r.s.Touched(r.cfg.Group.ID) // its deadline has moved
 }
 
@@ -90,5 +90,5 @@ func (r *Replica) VouchedDeadline() model.Mono {
 	if r.role != raft.StateFollower || r.clock.ranOut {
 		return r.Deadline()
 	}
-	return max(r.Deadline(), r.clock.claimEnd(r))
+	return max(r.Deadline(), r.clock.claimEnd)
 }

@@ -19,40 +19,26 @@ import (
 type clock struct {
 	forgetAt   model.Mono // a leader silent until then is forgotten
 	campaignAt model.Mono
-	// vouchedTo is when the leader's claim ends, if released is set or the nodes do not compare claims.
-	vouchedTo model.Mono
-	released  bool
-	attempts  uint64
-	ranOut    bool // and its turn to campaign has not come
+	claimEnd   model.Mono // until when a live node stands in for the leader; Never until it releases the claim
+	attempts   uint64
+	ranOut     bool // and its turn to campaign has not come
 }
 
 func (c *clock) rearm(r *Replica) {
 	now := r.s.Now()
 	c.attempts++
 	c.ranOut = false
-	c.released = false
+	c.claimEnd = model.Never
 	c.forgetAt = now.Add(r.cfg.Election)
 	c.campaignAt = c.forgetAt.Add(r.jitter())
-	c.vouchedTo = c.forgetAt.Add(r.toleratedPause())
-}
-
-// claimEnd returns until when a live node stands in for its leader.
-func (c *clock) claimEnd(r *Replica) model.Mono {
-	if !c.released && r.comparesClaims() {
-		return model.Never
-	}
-	return c.vouchedTo
 }
 
 // endClaim makes the leader's claim end no later than the given time.
-func (c *clock) endClaim(r *Replica, at model.Mono) {
-	c.vouchedTo = min(c.claimEnd(r), at)
-	c.released = true
-}
+func (c *clock) endClaim(at model.Mono) { c.claimEnd = min(c.claimEnd, at) }
 
 // vouch counts the moment at which the leader's node was heard as contact with the leader.
 func (c *clock) vouch(r *Replica, heard model.Mono) {
-	if at := min(heard.Add(r.cfg.Election), c.claimEnd(r)).Add(r.grace(r.lead)); at > c.forgetAt {
+	if at := min(heard.Add(r.cfg.Election), c.claimEnd); at > c.forgetAt {
 		c.campaignAt = c.campaignAt.Add(at.Sub(c.forgetAt))
 		c.forgetAt = at
 	}
@@ -143,7 +129,6 @@ func (r *Replica) Beat() {
 	r.expireTransfer()
 	if r.heartbeatIsDue() {
 		r.stepLocal(pb.MsgBeat)
-		r.backoff.contactedAt = r.s.Now()
 	}
 	r.beats++
 	r.watchCommits()
@@ -211,7 +196,7 @@ func (r *Replica) PeerDown(node model.NodeID) {
 		// Shorten the wait; the pre-vote still decides.
 		now := r.s.Now()
 		r.clock.vouch(r, now) // the timers lag while the node's timer stands in for them
-		r.clock.endClaim(r, now)
+		r.clock.endClaim(now)
 		r.clock.forgetAt = now
 		r.clock.campaignAt = min(r.clock.campaignAt, now.Add(r.cfg.Heartbeat/2+r.jitter()/2))
 	}

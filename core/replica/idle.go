@@ -27,13 +27,12 @@ type contact struct {
 }
 
 func (r *Replica) comparesClaims() bool {
-	return r.cfg.Liveness != nil && r.cfg.Liveness.ComparesClaims()
+	return r.cfg.Liveness != nil
 }
 
 func (r *Replica) observeSent(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgSnap:
-		r.backoff.idleSince = r.s.Now()
 	case pb.MsgHeartbeat:
 		r.heartbeatAt = r.s.Now()
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
@@ -58,10 +57,7 @@ func (r *Replica) observeReceived(m *pb.Message) {
 		c.forgot = false
 	}
 	r.contacts[m.GetFrom()] = c
-	switch m.GetType() {
-	case pb.MsgAppResp:
-		r.backoff.idleSince = r.s.Now()
-	case pb.MsgPreVote:
+	if m.GetType() == pb.MsgPreVote {
 		r.Remind(model.ReplicaID(m.GetFrom()))
 	}
 }
@@ -73,7 +69,6 @@ func (r *Replica) Remind(follower model.ReplicaID) {
 	}
 	// After a restart, the follower may have lost its commit index too.
 	r.contacts[uint64(follower)] = contact{heardAt: r.contacts[uint64(follower)].heardAt, forgot: true}
-	r.backoff = backoff{idleSince: r.s.Now()}
 	r.s.Touched(r.cfg.Group.ID)
 }
 

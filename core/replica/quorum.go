@@ -1,21 +1,7 @@
 package replica
 
-import (
-	"time"
-
-	"go.etcd.io/raft/v3"
-)
-
 // Raft's own quorum check needs responses in every period, which an idle group does not send. Leaders are therefore
 // never ticked, and this file does what their ticks would: it ends a leadership without a quorum, or a failed transfer.
-
-// grace returns how much longer than the election timeout a replica may be silent.
-func (r *Replica) grace(id uint64) time.Duration {
-	if r.cfg.Grace == nil || id == raft.None {
-		return 0
-	}
-	return r.cfg.Grace(r.peers[id].Node)
-}
 
 // isActive reports whether a leader counts on a replica.
 func (r *Replica) isActive(id uint64) bool {
@@ -25,7 +11,7 @@ func (r *Replica) isActive(id uint64) bool {
 	if r.cfg.Liveness != nil {
 		return r.cfg.Liveness.Supports(r.peers[id])
 	}
-	return r.s.Now().Sub(r.contacts[id].heardAt) < r.cfg.Election+r.grace(id)
+	return r.s.Now().Sub(r.contacts[id].heardAt) < r.cfg.Election
 }
 
 func (r *Replica) hasQuorum() bool {

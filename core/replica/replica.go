@@ -38,13 +38,9 @@ type Config struct {
 	// InTransit reports whether data sent to a node may still arrive over a slow link. The first
 	// call for a transfer sets *mark, which starts at 0. If it is nil, late data counts as lost.
 	InTransit func(node model.NodeID, mark *uint64) bool
-	// Grace returns how much longer than Election a node may be silent at the moment. It may be nil.
-	Grace func(node model.NodeID) time.Duration
 	// Liveness is the node's judgment of the others. If it is nil, a leader needs every Beat, and judges its followers by
 	// their responses.
 	Liveness liveness.View
-	// BacksOff reports whether all replicas allow long pauses between an idle group's heartbeats. It may be nil.
-	BacksOff func() bool
 	// TransferLeadership chooses the successor of a leader that is to lose its vote, and reports whether
 	// TransferTo has succeeded. If it is nil, any voter will do.
 	TransferLeadership func() bool
@@ -135,7 +131,6 @@ type Replica struct {
 	// be needed to elect a leader.
 	confLogged, confAt uint64
 
-	backoff      backoff
 	commits      commitWatch
 	abstainUntil model.Mono // no campaigns until then; see StepDown
 
@@ -175,7 +170,6 @@ func New(cfg Config, l *Loader, m group.Machine, s Services, host group.Host) (*
 	r.rn = rn
 	st := rn.BasicStatus()
 	r.role, r.term, r.lead = st.RaftState, st.GetTerm(), st.Lead
-	r.backoff.idleSince = s.Now()
 	r.startedAt = s.Now()
 	r.clock.rearm(r)
 	if len(cfg.Group.Replicas) > 0 && cfg.Group.Replicas[0].ID == cfg.Self {
@@ -537,7 +531,6 @@ func (r *Replica) propose() {
 	}
 	es := r.proposals
 	r.proposals = nil
-	r.backoff.contactedAt = r.s.Now()
 	self := uint64(r.cfg.Self)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}); err != nil {
 		// Dropped as a whole: leadership was just lost. A leader's proposals raft has no

@@ -37,12 +37,8 @@ func (m *importer) savedGroups() (groups []call.ImportGroup) {
 
 // queueGroups imports the committed offsets, limited to the recovered messages like cursors.
 func (m *importer) queueGroups() {
-	catalog, groups := m.catalog(), m.savedGroups()
-	if err := call.ConsumerGroups().Check(catalog); err != nil && len(groups) > 0 {
-		m.report.AddWarning("consumer groups were not restored: " + err.Message)
-		return
-	}
-	for _, saved := range groups {
+	catalog := m.catalog()
+	for _, saved := range m.savedGroups() {
 		var offsets []call.GroupOffset
 		for _, o := range saved.Offsets {
 			if ends := m.ends[o.TopicID]; int(o.Partition) < len(ends) {

@@ -126,11 +126,7 @@ func (r *Restorer) ownAncestor(cluster uint64, status *call.RestoreStatus) *mode
 		return model.Errorf(model.FailedPrecondition, "cluster %016x needs the objects of cluster %016x; "+
 			"take ownership of it first", status.Source, cluster)
 	}
-	own := &call.OwnAncestor{Cluster: cluster}
-	if err := call.FeatureOf(own).Check(r.catalog()); err != nil {
-		return err
-	}
-	return r.own(cluster, own)
+	return r.own(cluster, &call.OwnAncestor{Cluster: cluster})
 }
 
 // search looks for the source's catalog and proposes BeginRestore.

@@ -172,8 +172,6 @@ func (t *Tracker) confirms(id model.GroupID, resp call.Response, err *model.Erro
 	if err == nil && isLocated && !slices.Contains(located.Missing, t.host.Self()) {
 		return true
 	}
-	// Coordinators of earlier releases refuse the question. A damaged replica is listed until its repair, which
-	// may be impossible. The replica's own knowledge has to do then.
-	isRefused := err != nil && (err.Code == model.InvalidArgument || err.Code == model.Unimplemented)
-	return (isRefused || (err == nil && t.host.IsDamaged(id))) && t.host.Follows(id)
+	// A damaged replica is listed until its repair, which may be impossible. Its own knowledge has to do then.
+	return err == nil && t.host.IsDamaged(id) && t.host.Follows(id)
 }

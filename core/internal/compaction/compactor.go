@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -191,7 +190,7 @@ func (c *Compactor) Advance() model.Mono {
 func (c *Compactor) markCompacted(topic *model.Topic) model.Mono {
 	x := c.log.Index()
 	isMarked := x.End() <= max(x.markedEnd(), c.proposedMark)
-	if isMarked || compat.Active(c.h.Catalog()) < compat.V7 {
+	if isMarked {
 		return model.Never
 	}
 	if !c.log.ProposeMark(Mark{End: x.End(), TombstoneRetention: topic.Cleanup.Tombstones()}) {
@@ -275,10 +274,9 @@ func (c *Compactor) startPass(topic *model.Topic, chunks model.GroupID) model.Mo
 	return now
 }
 
-// awaitsCatalogBackup reports whether a step must first ask the metadata leader. Earlier releases do not respond.
+// awaitsCatalogBackup reports whether a step must first ask the metadata leader.
 func (c *Compactor) awaitsCatalogBackup() bool {
-	catalog := c.h.Catalog()
-	return !c.chunkTopicSaved && tier.SettingsOf(catalog).Enabled() && compat.Active(catalog) >= compat.V4
+	return !c.chunkTopicSaved && tier.SettingsOf(c.h.Catalog()).Enabled()
 }
 
 // deleteChunks deletes the chunks that neither the index nor its backup needs.
@@ -319,7 +317,7 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.Mono {
 	e, catalog := &c.evicting, c.h.Catalog()
 	keep := tier.LocalRetention(catalog, topic)
-	if keep == 0 || compat.Active(catalog) < compat.V4 {
+	if keep == 0 {
 		e.failure = failure{}
 		return model.Never
 	}

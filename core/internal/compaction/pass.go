@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -336,7 +335,7 @@ func (p *pass) commit() model.Mono {
 		})
 	default:
 		p.step.TombstoneRetention = p.retention
-		p.step.LeavesUnmarked = compat.Active(c.h.Catalog()) >= compat.V7
+		p.step.LeavesUnmarked = true
 		accepted := c.log.Propose(&p.step)
 		if !accepted {
 			p.at = c.stall("replication is behind")

@@ -67,10 +67,9 @@ func closeOffsets(h RequestHost, c *call.DismissDeadLetters, group model.GroupID
 
 // Backlog returns the part of a topic's backlog that the catalog knows. Without hasStatus, the partitions cannot
 // leave out the letters of a consumer.
-func Backlog(catalog model.Catalog, t *model.Topic, hasStatus bool) call.DeadLetterBacklog {
+func Backlog(catalog model.Catalog, t *model.Topic) call.DeadLetterBacklog {
 	ref, hasOthers := consumer(catalog, t)
-	includesHandled := hasOthers || (ref != "" && !hasStatus)
-	backlog := call.DeadLetterBacklog{Consumer: ref, AtMost: includesHandled || t.Cleanup.Compacts()}
+	backlog := call.DeadLetterBacklog{Consumer: ref, AtMost: hasOthers || t.Cleanup.Compacts()}
 	backlog.Sources = uint32(model.CountDeadLetterSources(catalog, t.Name))
 	return backlog
 }

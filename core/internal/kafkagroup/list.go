@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -15,17 +14,8 @@ import (
 // List fails unless every coordinator responds, because a partial list would look complete.
 func List(h Host, page call.ListGroupPage) {
 	withTopics(h, func() {
-		version := compat.Active(h.Catalog())
-		if version < call.ConsumerGroups().Since {
-			h.Reply(&call.GroupList{}, nil)
-			return
-		}
 		l := &groupListing{h: h, page: page}
-		if version >= compat.V7 {
-			l.ask(call.ListGroups(page))
-		} else {
-			l.ask(call.ListGroups{}) // these coordinators can only list all groups
-		}
+		l.ask(call.ListGroups(page))
 	})
 }
 

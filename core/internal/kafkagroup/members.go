@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -14,7 +13,7 @@ import (
 // chargedPrincipal returns the principal that is charged for what a request adds to a consumer group, or "".
 func chargedPrincipal(h Host) string {
 	caller, isAuthenticated := h.Caller()
-	if !isAuthenticated || compat.Active(h.Catalog()) < compat.V4 {
+	if !isAuthenticated {
 		return ""
 	}
 	return caller.Principal

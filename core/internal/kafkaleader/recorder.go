@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -79,7 +78,7 @@ func (r *Recorder) GroupChanged(id model.GroupID) {
 // schedule reports whether a comparison follows. A cluster without Kafka listeners makes none.
 func (r *Recorder) schedule() bool {
 	catalog := r.host.Catalog()
-	isNeeded := compat.Active(catalog) >= compat.V5 && len(model.BrokersOf(catalog)) > 0
+	isNeeded := catalog != nil && len(model.BrokersOf(catalog)) > 0
 	if isNeeded && !r.proposing {
 		r.due = min(r.due, r.host.Now().Add(gatherDelay))
 	}

@@ -49,9 +49,6 @@
 //  3. Send the result of Heartbeat once per interval, ahead of all other traffic. Repeat it while the event loop is
 //     busy, but for at most Stalls.Limit, so that a node whose loop is stuck becomes Silent.
 //  4. Keep Claims equal to what the replicas lead and follow.
-//  5. From cluster version 7, send what Probe and Reporter.Send ask for once per interval, and ignore the raft
+//  5. Send what Probe and Reporter.Send ask for once per interval, and ignore the raft
 //     messages of a Stalled peer. It could otherwise win elections with the small packets that still pass.
-//
-// Before cluster version 6 a hello takes the place of the heartbeat, and its response is the confirmation. There are
-// no digests then, so idle groups still send raft heartbeats, although rarely.
 package liveness

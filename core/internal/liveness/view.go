@@ -8,6 +8,4 @@ type View interface {
 	Supports(r model.Replica) bool
 	// Handled is Peer.Handled.
 	Handled(n model.NodeID) model.Mono
-	// ComparesClaims reports whether heartbeats have digests, so that an idle group needs to send nothing.
-	ComparesClaims() bool
 }

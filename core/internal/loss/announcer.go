@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -26,7 +25,7 @@ func (a *Announcer) IsBehind(start model.Offset) bool { return a.announced < sta
 // called to run it at once.
 func (a *Announcer) Advance(h host.Group, news call.AnnounceLogStart, wake func()) model.Mono {
 	catalog := h.Catalog()
-	if !a.IsBehind(news.Start) || a.calls > 0 || compat.Active(catalog) < compat.V7 {
+	if !a.IsBehind(news.Start) || a.calls > 0 || catalog == nil {
 		return model.Never
 	}
 	if topic, exists := catalog.TopicByID(news.Topic); !exists || topic.IsHidden() {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -18,8 +17,6 @@ const maxRenewals = 64
 type Host interface {
 	Catalog() model.Catalog
 	Reply(result call.ClientResult, err *model.Error)
-	// RequireFeature runs then if the cluster version has the feature, and otherwise refuses the request.
-	RequireFeature(f compat.Feature, then func())
 	// OpenName opens a name for the request's caller. An error is the request's reply.
 	OpenName(name string, then func(*call.OpenProducerCallResult))
 	// SendDetached sends a command to the metadata group, and runs done at its end, even after the request's.
@@ -32,34 +29,25 @@ type Service struct {
 	renewing map[model.ProducerID]bool
 }
 
-// OpenAnonymous replies with a new anonymous ID. Nodes before cluster version 3 would refuse that, so it then opens
-// the call's name, as a node before 0.7.0 does.
+// OpenAnonymous replies with a new anonymous ID.
 func (s *Service) OpenAnonymous(h Host, c *call.OpenProducerCall) {
-	openName := func() {
-		h.OpenName(c.Name, func(opened *call.OpenProducerCallResult) { h.Reply(opened, nil) })
-	}
 	if c.Fence {
 		h.Reply(nil, model.Invalid("fence", "cannot be set with anonymous; only a name has earlier producers"))
 		return
 	}
-	if c.Name != "" && compat.Active(h.Catalog()) < compat.V3 {
-		openName()
-		return
-	}
-	h.RequireFeature(compat.Feature{Name: "an anonymous producer", Since: compat.V3}, func() {
-		number := s.issuer
-		h.OpenName(fmt.Sprintf("anonymous-producers.%d", number), func(issuer *call.OpenProducerCallResult) {
-			if id, ok := model.AnonymousProducer(issuer.ID, issuer.Epoch); ok {
-				h.Reply(&call.OpenProducerCallResult{ID: id, Epoch: 1}, nil)
-				return
-			}
-			if _, canIssue := model.AnonymousProducer(issuer.ID, 1); !canIssue {
-				openName() // dozens of restores have skipped all the IDs that fit
-				return
-			}
-			s.issuer = max(s.issuer, number+1)
-			s.OpenAnonymous(h, c)
-		})
+	number := s.issuer
+	h.OpenName(fmt.Sprintf("anonymous-producers.%d", number), func(issuer *call.OpenProducerCallResult) {
+		if id, ok := model.AnonymousProducer(issuer.ID, issuer.Epoch); ok {
+			h.Reply(&call.OpenProducerCallResult{ID: id, Epoch: 1}, nil)
+			return
+		}
+		if _, canIssue := model.AnonymousProducer(issuer.ID, 1); !canIssue {
+			// Dozens of restores have skipped all the IDs that fit.
+			h.OpenName(c.Name, func(opened *call.OpenProducerCallResult) { h.Reply(opened, nil) })
+			return
+		}
+		s.issuer = max(s.issuer, number+1)
+		s.OpenAnonymous(h, c)
 	})
 }
 

@@ -2,7 +2,6 @@ package pull
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -27,10 +26,10 @@ func (r *round) deliver() {
 	if r.competes() {
 		req.Messages = r.wanted
 	}
-	if took := r.h.Now().Sub(r.began); took >= r.sessionTimeout() && compat.Active(r.h.Catalog()) >= compat.V5 {
+	if took := r.h.Now().Sub(r.began); took >= r.sessionTimeout() {
 		req.ReadTime = took
 	}
-	req.Consumer, req.Buffered = call.EncodeConsumer(r.req, compat.Active(r.h.Catalog()))
+	req.Consumer, req.Buffered = r.req.ConsumerKind(), r.req.Buffered
 	if r.shared() {
 		req.Token = r.h.Rand()
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -65,7 +64,7 @@ type idleSets struct {
 // requestIncremental reserves the member's idle set for a round, and returns what its grant asks for.
 func (p *pull) requestIncremental() call.Incremental {
 	reliesOnWatcher := p.Watcher != nil && p.req.Wait >= minTrustedWait && !p.req.Peek
-	if !reliesOnWatcher || p.shared() || compat.Active(p.h.Catalog()) < compat.V6 {
+	if !reliesOnWatcher || p.shared() {
 		return call.Incremental{}
 	}
 	set := p.idleSets.byMember[p.key()]

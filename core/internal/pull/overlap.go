@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -70,10 +69,10 @@ func (p *pull) declined() *call.PullResult {
 
 // allowsOverlap reports whether the next pull may confirm a response before it has arrived. A
 // restart at the cursors must bring back all that it holds, which is not true of shared leases or
-// of skipped ranges. Older nodes would not queue the member's pulls.
+// of skipped ranges.
 func (r *round) allowsOverlap(out *call.PullResult) bool {
 	return len(out.Ranges) > 0 && r.backlog() && !r.shared() && r.req.PullSequence != 0 && !r.req.Unpacked &&
-		len(out.Skipped) == 0 && compat.Active(r.h.Catalog()) >= compat.V3
+		len(out.Skipped) == 0
 }
 
 // start begins the pull's first round.

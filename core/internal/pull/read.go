@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -205,7 +204,7 @@ func (r *round) nextWindow() {
 // readWindow reads the first n partitions of the queue. Those with a backlog get the larger amount.
 func (r *round) readWindow(n int, small, large amount) {
 	r.window, r.queue, r.waiting = r.queue[:n:n], r.queue[n:], n
-	unconfirmed := !r.needsTrueEnd() && compat.Active(r.h.Catalog()) >= compat.V4
+	unconfirmed := !r.needsTrueEnd()
 	for _, s := range r.window {
 		each := small
 		if s.backlog {

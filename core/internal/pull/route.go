@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -187,7 +186,7 @@ func (r *round) nextNode() model.NodeID {
 	}
 	t, leader := &r.router, r.soleLeader()
 	// Any replica can serve a backlog, and with watch sessions new messages too.
-	suitsFollower := r.backlog() || (r.trustsWatcher() && compat.Active(r.h.Catalog()) >= compat.V5)
+	suitsFollower := r.backlog() || r.trustsWatcher()
 	node, isKnown := r.h.Leader(r.sub.Coordinator)
 	if isKnown && node == r.h.Self() && leader == "" && t.rack == "" {
 		return "" // whatever replicatesAll would find, which takes long with thousands of partitions

@@ -2,7 +2,6 @@ package pull
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,14 +24,14 @@ func (r *round) spare() uint64 {
 
 // reportsLogEnd reports whether the coordinator needs to know how far the log of a scan reaches.
 func (r *round) reportsLogEnd(s *scan) bool {
-	set, version := &r.sub.Settings, compat.Active(r.h.Catalog())
+	set := &r.sub.Settings
 	if !r.shared() {
 		// An open breaker dead-letters a message only if others wait behind it.
 		mayBeProbe := set.CircuitBreaker == model.On && s.rest.To != 0
-		return mayBeProbe && version >= compat.V7
+		return mayBeProbe
 	}
 	// It can give concurrent pulls separate ranges, unless keys or a filter decide which messages they need.
-	return r.competes() && !set.KeyOrdered && set.Filter == "" && version >= compat.V3
+	return r.competes() && !set.KeyOrdered && set.Filter == ""
 }
 
 // noteLogEnd notes how far a partition's log reaches beyond a read.

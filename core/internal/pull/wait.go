@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -93,7 +92,7 @@ func (r *round) ignoreIdle() {
 // watchGrant ends a wait early if the coordinator gets other messages for the member. Partitions report only new
 // messages, not redeliveries. The result may be nil.
 func (r *round) watchGrant(wait time.Duration) Pending {
-	if wait <= partialWait || compat.Active(r.h.Catalog()) < compat.V2 {
+	if wait <= partialWait {
 		return nil
 	}
 	delay := watchAfter

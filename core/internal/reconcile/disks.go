@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -56,7 +55,7 @@ func (p *plan) fairCount(n *node, kind model.GroupKind) float64 {
 // capacityOf returns the bytes of replicas that a node can hold, or 0 if that is unknown.
 func (r *Reconciler) capacityOf(n *model.Node) uint64 {
 	report := r.nodes[n.ID].report
-	if report == nil || n.Health != model.NodeUp || compat.Active(r.cat) < compat.V5 {
+	if report == nil || n.Health != model.NodeUp {
 		return 0
 	}
 	return report.CapacityBytes

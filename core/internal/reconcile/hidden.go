@@ -4,15 +4,10 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // The partition of a hidden topic belongs on the nodes of its owner (model.OwnerGroup), so that a topic
 // depends on no other nodes than those it shows. Balancing counts its bytes as the owner's.
-
-// Colocates reports whether hidden topics follow their owners. Older releases would move them apart again.
-func Colocates(cat model.Catalog) bool { return compat.Active(cat) >= compat.V4 }
 
 // follow plans the next move that brings a hidden group to its owner's nodes, and then to its leader.
 func (p *plan) follow(g *group, nodes []*node, d delay) {

@@ -135,7 +135,7 @@ func (p *plan) load() {
 		if g.leader == nil {
 			g.bytes = p.sizes[g.ID] // during an election, its nodes must not look emptier
 		}
-		if id, hidden := model.OwnerGroup(p.cat, g.Topic, g.Partition); hidden && Colocates(p.cat) {
+		if id, hidden := model.OwnerGroup(p.cat, g.Topic, g.Partition); hidden {
 			g.owner = byID[id]
 		}
 		g.load += g.bytes

@@ -16,9 +16,6 @@ func (o *operation) isLost(disk model.DiskID) bool {
 
 // checkSurvey fails unless the named nodes are gone, all others have reported, and the metadata is as this node thinks.
 func (o *operation) checkSurvey(p *planner) *model.Error {
-	if Feature.Check(p.catalog) != nil {
-		return refused("%s needs cluster version %d; restore a backup instead", Feature.Name, Feature.Since)
-	}
 	// The backup can be from after a recovery that has given up this very survivor.
 	for _, n := range o.survey.survivors() {
 		if slices.Contains(StateOf(p.catalog).LostDisks, n.report.Disk) {

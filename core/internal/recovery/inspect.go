@@ -91,30 +91,6 @@ func (s *Service) contacts() []call.Contact {
 	return all
 }
 
-// InspectForOlderRelease answers InspectReplicas, while a node of release 0.5.0 leads a recovery.
-func (s *Service) InspectForOlderRelease(req *call.InspectReplicas) (*call.ReplicaReport, *model.Error) {
-	inspection, err := s.Inspect(&call.InspectNode{MapVersion: req.MapVersion})
-	if err != nil {
-		return nil, err
-	}
-	report := &call.ReplicaReport{Disk: inspection.Disk, Recovers: inspection.Recovers}
-	for _, c := range inspection.Contacts {
-		switch {
-		case !slices.Contains(req.Lost, c.Node):
-		case c.Disk == 0:
-			return nil, respondsWithSign(s.host.Self(), c)
-		default:
-			report.Heard = append(report.Heard, c.Disk)
-		}
-	}
-	for _, c := range inspection.Copies {
-		if (c.Group == model.MetaGroup) == req.Metadata {
-			report.Replicas = append(report.Replicas, c.ReplicaState)
-		}
-	}
-	return report, nil
-}
-
 func describe(r Replica) call.ReplicaCopy {
 	raft := r.Raft()
 	view := raft.View()

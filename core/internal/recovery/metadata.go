@@ -108,7 +108,7 @@ func countMetadataLosses(c model.Catalog) (count int) {
 // install makes this node the only voter of the recovered metadata, and returns the new term.
 func (m *metadataCopy) install(s *Service, survivors []candidate) (uint64, *model.Error) {
 	// The backup can be from after an upgrade that this node has missed.
-	if version := compat.Active(m.machine().Catalog()); !s.host.UseVersion(version) {
+	if version := compat.Recorded(m.machine().Catalog()); !s.host.UseVersion(version) {
 		return 0, refused("the backup has cluster version %d; install a release that supports it", version)
 	}
 	var learners []model.ReplicaID

@@ -111,9 +111,6 @@ func (o *operation) start() *model.Error {
 		return o.delegateToAnyMember()
 	}
 	leader, hasLeader := r.Raft().LeaderNode()
-	if err := Feature.Check(h.Catalog()); hasLeader && err != nil {
-		return err
-	}
 	if hasLeader && leader != h.Self() && h.Contact(leader).Disk != 0 && !slices.Contains(o.request.Request.Lost, leader) {
 		return o.delegate(leader)
 	}

@@ -30,9 +30,6 @@ const (
 	lostIndexes = 1 << 36
 )
 
-// Feature gates recoveries on the cluster version.
-var Feature = compat.Feature{Name: "recovering a lost quorum", Since: compat.V5}
-
 // Host is the node.
 type Host interface {
 	Now() model.Mono

@@ -173,8 +173,6 @@ func (v *survey) checkComplete(isLost func(*surveyed) bool) *model.Error {
 			silent = append(silent, string(n.ID))
 		case n.problem == nil:
 			waiting = append(waiting, fmt.Sprintf("node %s has not reported: no response", n.ID))
-		case n.problem.Code == model.Unimplemented:
-			return runsOlderRelease(n.ID)
 		default:
 			waiting = append(waiting, fmt.Sprintf("node %s has not reported: %s", n.ID, n.problem.Message))
 		}
@@ -187,11 +185,6 @@ func (v *survey) checkComplete(isLost func(*surveyed) bool) *model.Error {
 		return unavailable("%s; try again", strings.Join(waiting, "; "))
 	}
 	return nil
-}
-
-func runsOlderRelease(n model.NodeID) *model.Error {
-	return blocked("node %s runs an older release, which cannot take part in this recovery; "+
-		"restart it with the release of the other survivors, which needs no tapedeck cluster upgrade", n)
 }
 
 // candidate is a surviving replica.

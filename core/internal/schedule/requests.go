@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -101,7 +100,7 @@ func List(h RequestHost, c *call.ListScheduled) {
 			l.out.Pending = o.Count
 			l.out.Problem = o.Problem
 			l.end = o.End
-			mayHaveLost := o.Problem != "" && compat.Active(h.Catalog()) >= compat.V4
+			mayHaveLost := o.Problem != ""
 			if c.From == 0 && mayHaveLost {
 				l.listLost()
 				return

@@ -4,5 +4,5 @@
 // its encoding in calls and in the catalog, and its cluster version gate.
 //
 // The metadata group uses the rows in Apply, so a released row never changes: replicas of two releases
-// would diverge. To accept new values of a released setting, see call.FeatureOf.
+// would diverge. To accept new values of a released setting, see featureOf in core/meta.
 package settings

@@ -43,7 +43,7 @@ func checkReplicas(name string, n uint32) *model.Error {
 }
 
 // CheckRetention checks the minimum of a retention time, or 0. The maximum depends on the cluster
-// version; see call.FeatureOf.
+// version; see featureOf in core/meta.
 func CheckRetention(name string, d time.Duration) *model.Error {
 	const minRetention = time.Second
 	if d != 0 && d < minRetention {

@@ -4,16 +4,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // DefaultLocalRetention applies to topics that are created after tiering was enabled.
 const DefaultLocalRetention = 24 * time.Hour
-
-// Feature gates tiered storage on the cluster version.
-var Feature = compat.Feature{Name: "tiered storage", Since: compat.V2}
 
 // ErrNotConfigured is the problem of a node that was started without a store.
 var ErrNotConfigured = errors.New("the node has no object store; start every node with --object-store URL")
@@ -23,9 +19,6 @@ func LocalRetentionWarning(c model.Catalog, hasStore bool) string {
 	const prefix = "local retention has no effect and messages stay on disk: "
 	if !hasStore && !SettingsOf(c).Enabled() { // otherwise other nodes lead and evict
 		return prefix + ErrNotConfigured.Error()
-	}
-	if err := Feature.Check(c); err != nil {
-		return prefix + err.Message
 	}
 	return ""
 }
@@ -58,7 +51,7 @@ func SettingsOf(c model.Catalog) Settings {
 	return Settings{}
 }
 
-// Enabled reports whether the cluster uses an object store. It implies cluster version 2.
+// Enabled reports whether the cluster uses an object store.
 func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
 
 // LocalRetention returns how long a topic's uploaded messages stay on disk; 0: until retention removes them.
@@ -68,8 +61,7 @@ func LocalRetention(c model.Catalog, t *model.Topic) time.Duration {
 	owner := model.OwnerOf(c, t)
 	keep := ownLocalRetention(c, owner)
 	// Scheduled messages can be older than the retention. They stay on disk if all of their topic does.
-	// Before version 4, a leader could not trim them once they are evicted.
-	if t.IsStaging() && (keep >= owner.Retention() || compat.Active(c) < compat.V4) {
+	if t.IsStaging() && keep >= owner.Retention() {
 		return 0
 	}
 	return keep
@@ -84,8 +76,6 @@ func ownLocalRetention(c model.Catalog, t *model.Topic) time.Duration {
 		return t.Settings.LocalRetentionTime
 	case t.ID < settings.FirstTopic:
 		return 0
-	case t.Cleanup.Compacts() && compat.Active(c) < compat.V4:
-		return 0 // the leaders of earlier releases apply no default either
 	}
 	return min(DefaultLocalRetention, t.Retention())
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -21,16 +20,11 @@ const (
 	reportEvery = time.Second
 	// maxReportSpans bounds one IndexTimeSpans.
 	maxReportSpans = 16
-	// maxUnindexedBytes bounds a lookup in a cluster that cannot keep its bounds, and would repeat the work forever.
-	maxUnindexedBytes = 256 << 20
 )
-
-var indexFeature = compat.Feature{Name: "a lookup by timestamp that reads more than 256 MiB", Since: compat.V4}
 
 // Host is a gateway, on behalf of one request and one partition.
 type Host interface {
 	Now() model.Mono
-	Catalog() model.Catalog
 	// Ask calls the partition. Unless the request ends first, then runs once.
 	Ask(req call.Request, then func(call.Response, *model.Error))
 	// Submit runs a job outside the step.
@@ -58,10 +52,9 @@ type lookup struct {
 	// searched has the spans that a search for the highest timestamp has left, by offset.
 	searched []call.Range
 
-	span      call.FoundTimeSpan // that is being read
-	cursor    model.Offset       // in span
-	spanMax   int64              // the highest timestamp that was read in span
-	readTotal uint64             // bytes
+	span    call.FoundTimeSpan // that is being read
+	cursor  model.Offset       // in span
+	spanMax int64              // the highest timestamp that was read in span
 
 	unreported []call.TimeSpan // of span
 	reportAt   model.Mono
@@ -85,8 +78,6 @@ func (l *lookup) start() {
 	})
 }
 
-func (l *lookup) hasIndex() bool { return indexFeature.Check(l.Host.Catalog()) == nil }
-
 func (l *lookup) nextSpan() {
 	req := &call.FindTimeSpan{From: l.log.LogStart, To: l.log.HighWatermark, AtLeast: l.Target.millis,
 		Highest: l.Target.highest}
@@ -94,10 +85,6 @@ func (l *lookup) nextSpan() {
 		req.Skip = slices.Clone(l.searched)
 	} else {
 		req.From = max(req.From, l.span.To)
-	}
-	if !l.hasIndex() {
-		l.beginSpan(new(Index).Find(req, 0, 0))
-		return
 	}
 	l.ask(req, func(resp call.Response) { l.beginSpan(resp.(*call.FoundTimeSpan)) })
 }
@@ -143,8 +130,6 @@ func (l *lookup) advance() {
 		l.timeOut()
 	case spanDone:
 		l.endSpan()
-	case l.readTotal > maxUnindexedBytes && !l.hasIndex():
-		l.Done(nil, 0, indexFeature.Check(l.Host.Catalog()))
 	default:
 		l.service.enqueue(l)
 	}
@@ -168,10 +153,6 @@ func (l *lookup) report() {
 	req := &call.IndexTimeSpans{Spans: l.unreported}
 	l.unreported = nil
 	l.planReport()
-	if !l.hasIndex() {
-		l.advance()
-		return
-	}
 	l.Host.Ask(req, func(call.Response, *model.Error) { l.advance() }) // the result does not depend on it
 }
 
@@ -233,7 +214,6 @@ func (l *lookup) submit(read *call.ReadResult) *model.Error {
 func (l *lookup) scanned(s *scan) {
 	l.cursor = s.span.To
 	l.spanMax = max(l.spanMax, s.span.Max)
-	l.readTotal += s.span.Bytes
 	l.unreported = appendSpan(l.unreported, s.span, spanBytes)
 	if m := s.match; m != nil {
 		// Only a search for the highest timestamp has an earlier match, and m is at least as high.

@@ -83,7 +83,7 @@ func pingNodes(h Host, since model.Mono, timeout time.Duration, then func(alive 
 
 // makePlan chooses the target version, or returns an error that names each blocking node.
 func makePlan(h Host, c model.Catalog, alive []model.NodeID) (*call.UpgradeClusterResult, *model.Error) {
-	plan := &call.UpgradeClusterResult{From: compat.Active(c), To: compat.Active(c)}
+	plan := &call.UpgradeClusterResult{From: compat.Recorded(c), To: compat.Recorded(c)}
 	state := "no node was changed"
 	for _, n := range c.Nodes() {
 		supported, prepared := h.Versions(n)
@@ -114,7 +114,7 @@ func makePlan(h Host, c model.Catalog, alive []model.NodeID) (*call.UpgradeClust
 
 // awaitVersion responds when the local catalog has reached the target version.
 func awaitVersion(h Host, plan *call.UpgradeClusterResult) {
-	if compat.Active(h.Catalog()) >= plan.To {
+	if compat.Recorded(h.Catalog()) >= plan.To {
 		h.Reply(plan, nil)
 		return
 	}

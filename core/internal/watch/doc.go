@@ -5,7 +5,6 @@
 //	watcher.go  what requests use, and the search for leaders
 //	session.go  one long poll per remote leader, which all requests of this node share
 //	server.go   the leader's side of those polls
-//	reads.go    one waiting read per partition, which replaces the sessions before cluster version 5
 //
 // The caller must:
 //
@@ -17,7 +16,7 @@
 //   - No quorum has confirmed the bounds. A leader that is cut off keeps its old ones until it steps down, and a report
 //     takes time to arrive. Bounds can therefore show that an offset exists, but never that it is out of range.
 //   - A waiter is woken in the step in which this node learns of a change, from the leader or from its own replica.
-//   - A partition with a waiter is led here, is part of a session, has a waiting read, or is due for another search.
+//   - A partition with a waiter is led here, is part of a session, or is due for another search.
 //
 // Nothing here is replicated. A session that fails in any way is replaced.
 package watch

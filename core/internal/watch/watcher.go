@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -35,10 +34,9 @@ type Host interface {
 
 // Watcher follows the bounds of the partitions that this node's requests ask for.
 type Watcher struct {
-	h           Host
-	table       *Table
-	probe       probe.Func
-	hasSessions bool // the host can carry them
+	h     Host
+	table *Table
+	probe probe.Func
 
 	sessions []*session
 	synced   []func() // see endSyncs
@@ -52,7 +50,6 @@ type remote struct {
 	view     View
 	session  *session // nil: none
 	isQueued bool     // in Watcher.fresh or Watcher.paused
-	isRead   bool     // a read waits for it; see reads.go
 	wasUsed  bool     // since the last sweep
 
 	turn         int          // of the replica that was tried last
@@ -60,14 +57,9 @@ type remote struct {
 	followedHint bool         // at the last attempt
 }
 
-// New returns a watcher. Without a table, the host knows no bounds and serves only reads.
+// New returns a watcher.
 func New(h Host, table *Table, probes probe.Func) *Watcher {
-	w := &Watcher{h: h, table: table, probe: probes, hasSessions: table != nil, pauseEnd: model.Never,
-		sweepAt: model.Never}
-	if table == nil {
-		w.table = &Table{}
-	}
-	return w
+	return &Watcher{h: h, table: table, probe: probes, pauseEnd: model.Never, sweepAt: model.Never}
 }
 
 // Look returns what is known of a partition, and keeps that up to date for a few seconds.
@@ -96,9 +88,6 @@ func (w *Watcher) Watch(at Position, waiter *Waiter, index int) (isWaiting bool)
 	}
 	if p.view().End > at.Offset {
 		return false
-	}
-	if !p.replica.Led && p.remote.isUnattended() {
-		w.startRead(p, at.Offset)
 	}
 	p.watch(watch{waiter, index, at.Offset})
 	return true
@@ -148,18 +137,14 @@ func (w *Watcher) follow(group model.GroupID) *partition {
 		w.sweepAt = min(w.sweepAt, w.h.Now().Add(sweepInterval))
 	}
 	p.remote.wasUsed = true
-	if p.remote.isUnattended() && w.usesSessions() {
+	if p.remote.isUnattended() {
 		p.remote.isQueued = true
 		w.fresh = append(w.fresh, p)
 	}
 	return p
 }
 
-func (r *remote) isUnattended() bool { return r.session == nil && !r.isQueued && !r.isRead }
-
-func (w *Watcher) usesSessions() bool {
-	return w.hasSessions && compat.Active(w.h.Catalog()) >= compat.V5
-}
+func (r *remote) isUnattended() bool { return r.session == nil && !r.isQueued }
 
 // setView records what a leader has said of a partition.
 func (w *Watcher) setView(p *partition, view View) {
@@ -212,7 +197,7 @@ func (w *Watcher) search(p *partition) {
 	r := p.remote
 	group, exists := w.h.Catalog().Group(p.group)
 	isWanted := r.wasUsed || p.hasWaiters()
-	if !exists || p.replica.Led || !isWanted || !w.usesSessions() {
+	if !exists || p.replica.Led || !isWanted {
 		// The waiters, if any, look again, and so start whatever the partition needs now.
 		w.release(p)
 		return
@@ -252,7 +237,7 @@ func (w *Watcher) sweep() {
 		r := p.remote
 		isWanted := !p.replica.Led && (r.wasUsed || p.hasWaiters())
 		r.wasUsed = false
-		if isWanted || r.isQueued || r.isRead {
+		if isWanted || r.isQueued {
 			return false
 		}
 		if r.session != nil {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -125,7 +124,6 @@ func TestADelayedHeartbeatReleasesNothing(t *testing.T) {
 
 func TestAMemberThatDoesNotRevokeIsRemoved(t *testing.T) {
 	r := newRig(t, Config{})
-	r.Cat.Cluster = compat.V6
 	a, b := r.revoking()
 	r.pass(rebalanceTimeout - time.Second)
 	a.beat()
@@ -288,7 +286,6 @@ func TestAConvertedGroupIsNotStableBeforeItsFirstAssignment(t *testing.T) {
 
 func TestALeaderWithAnOldCatalogTakesNoTopicFromAShareMember(t *testing.T) {
 	r := newRig(t, Config{})
-	r.Cat.Cluster = compat.V7
 	a := r.heartbeater("a", "")
 	a.Share, a.RebalanceTimeout, a.HasOwned = true, 0, false
 	a.beat().has("[{1 0} {1 1}]")

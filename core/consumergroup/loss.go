@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -47,7 +46,7 @@ func (m *Machine) recordJumps(h group.Host, g *consumerGroup, req *call.CommitOf
 	node, ok := h.(interface {
 		LocalLogStart(model.GroupID) model.Offset
 	})
-	if !ok || compat.Active(h.Catalog()) < compat.V7 {
+	if !ok {
 		return
 	}
 	for i := range req.Offsets {

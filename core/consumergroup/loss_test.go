@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -21,7 +20,6 @@ func (r *rig) announce(start model.Offset, wantLost uint64) {
 
 func TestEachLostMessageCountsOnce(t *testing.T) {
 	r := newRig(t, Config{})
-	r.Cat.Cluster = compat.V7
 	r.commitAlone(10, false)
 	r.announce(10, 0)
 	r.announce(30, 20)
@@ -49,7 +47,6 @@ func (h hostWithReplica) LocalLogStart(model.GroupID) model.Offset { return h.st
 
 func TestACommitThatOvertakesTheAnnouncementHidesNoLoss(t *testing.T) {
 	r := newRig(t, Config{})
-	r.Cat.Cluster = compat.V7
 	r.commitAlone(10, false)
 	jump := &call.CommitOffsets{Offsets: []call.GroupOffset{{Topic: "t", TopicID: 1, Offset: 100}}}
 	jump.Group, jump.Generation = "g", -1

@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file expires single offsets of a group that goes on, from cluster version 7. The rules are Kafka's:
+// This file expires single offsets of a group that goes on. The rules are Kafka's:
 //
 //	The group                                   An offset expires offsetRetention after
 //	has members, none subscribed to its topic   its last use
@@ -135,7 +134,7 @@ func (m *Machine) proposeSweep(h group.Host, g *consumerGroup) {
 	g.timers.sweepAt = h.Now().Add(sweepRetry)
 	catalog := h.Catalog()
 	goesAsAWhole := len(g.members) == 0 && m.timeToExpiry(h, g) <= 0
-	if compat.Active(catalog) < compat.V7 || catalog.Version() < m.state.mapVersion || goesAsAWhole {
+	if catalog.Version() < m.state.mapVersion || goesAsAWhole {
 		return
 	}
 	var topics []namedTopic

@@ -7,16 +7,14 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 const day = 24 * time.Hour
 
 // newExpiryRig has a second topic, u.
-func newExpiryRig(t *testing.T, version compat.Version) *rig {
+func newExpiryRig(t *testing.T) *rig {
 	r := newRig(t, Config{})
-	r.Cat.Cluster = version
 	r.Cat.PutTopic(&model.Topic{ID: 2, Name: "u", Partitions: make([]model.GroupID, 2)})
 	return r
 }
@@ -95,7 +93,7 @@ func TestOnlyTheOffsetsOfUnsubscribedTopicsExpire(t *testing.T) {
 		{"malformed metadata", "t u", func(r *rig) { r.joinAlone(consumerProtocol, []byte{0}) }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			r := newExpiryRig(t, compat.V7)
+			r := newExpiryRig(t)
 			r.commitTo(1, 2)
 			row.join(r)
 			r.passDays(29)
@@ -113,7 +111,7 @@ func TestOnlyTheOffsetsOfUnsubscribedTopicsExpire(t *testing.T) {
 }
 
 func TestAnIdleOffsetOutlastsTheAbsenceOfItsSubscriber(t *testing.T) {
-	r := newExpiryRig(t, compat.V7)
+	r := newExpiryRig(t)
 	r.commitTo(1, 2)
 	r.heartbeater("a", "").beat().beat()
 	b := r.heartbeater("b", "")
@@ -129,7 +127,7 @@ func TestAnIdleOffsetOutlastsTheAbsenceOfItsSubscriber(t *testing.T) {
 }
 
 func TestOffsetsWithoutMembersExpireOneByOne(t *testing.T) {
-	r := newExpiryRig(t, compat.V7)
+	r := newExpiryRig(t)
 	r.commitTo(1, 2)
 	r.passDays(20)
 	r.commitTo(1)
@@ -142,7 +140,7 @@ func TestOffsetsWithoutMembersExpireOneByOne(t *testing.T) {
 }
 
 func TestOffsetsLastFromTheLastMember(t *testing.T) {
-	r := newExpiryRig(t, compat.V7)
+	r := newExpiryRig(t)
 	r.commitTo(1, 2)
 	c := r.joinAlone("connect", nil)
 	r.passDays(40)
@@ -154,7 +152,7 @@ func TestOffsetsLastFromTheLastMember(t *testing.T) {
 }
 
 func TestAnExpiryIsCheckedAtApply(t *testing.T) {
-	r := newExpiryRig(t, compat.V7)
+	r := newExpiryRig(t)
 	r.commitTo(1, 2)
 	r.heartbeater("a", "").beat().beat()
 	r.passDays(29)
@@ -168,16 +166,19 @@ func TestAnExpiryIsCheckedAtApply(t *testing.T) {
 	r.hasOffsetsOf("t u")
 }
 
-func TestOffsetsExpireFromVersion7(t *testing.T) {
-	r := newExpiryRig(t, compat.V6)
+// The entries of earlier releases record no uses of offsets.
+func TestOffsetsFromBeforeVersion7AgeFromTheGroupsLastChange(t *testing.T) {
+	r := newExpiryRig(t)
 	r.commitTo(1, 2)
 	r.joinAlone(consumerProtocol, subscriptionTo("t"))
-	r.passDays(31)
-	r.hasOffsetsOf("t u")
+	g, _ := r.m.state.group("g")
+	g.uses = nil
 	if r.m.state.needsVersion7() {
 		t.Error("the snapshot needs version 7")
 	}
-	r.Cat.Cluster = compat.V7
-	r.passDays(1)
+	g.members[0].expires = r.Now().Add(40 * day)
+	r.pass(29 * day)
+	r.hasOffsetsOf("t u")
+	r.pass(2 * day)
 	r.hasOffsetsOf("t")
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -266,9 +265,7 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 		d.Health.RebalancingFor = now.Sub(g.progress.rebalanceStart)
 		d.Health.Awaited = g.awaited()
 	}
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		d.Health.Restarts = g.progress.restarts.describe(now)
-	}
+	d.Health.Restarts = g.progress.restarts.describe(now)
 	lastCommits := map[string]model.Mono{}         // by member
 	for _, record := range g.progress.partitions { // order: a maximum
 		lastCommits[record.member] = max(lastCommits[record.member], record.changedAt)
@@ -283,9 +280,7 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 		}
 		short := record.advance(lastCommits[record.member], minWindow)
 		facts.Window, facts.Advanced = short.Window, short.Count
-		if compat.Active(h.Catalog()) >= compat.V7 {
-			facts.Long = record.advance(lastCommits[record.member], call.LongWindow)
-		}
+		facts.Long = record.advance(lastCommits[record.member], call.LongWindow)
 		d.Progress[i] = call.OffsetProgress{TopicID: o.TopicID, Partition: o.Partition, CommitProgress: facts}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -148,11 +147,9 @@ func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
 		limits: limits{members: m.config.MaxMembers, bytes: bytes, newMember: newMember}}
 	name, _ := target(w.req)
 	g, _ := m.state.group(name)
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		c.startsAging = g.uses == nil
-		if req, ok := w.req.(*call.ConsumerHeartbeat); ok && req.Share {
-			c.mapVersion = h.Catalog().Version()
-		}
+	c.startsAging = g.uses == nil
+	if req, ok := w.req.(*call.ConsumerHeartbeat); ok && req.Share {
+		c.mapVersion = h.Catalog().Version()
 	}
 	proposed := m.propose(h, c)
 	if !proposed {
@@ -199,13 +196,11 @@ func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	case *call.GetGroup:
 		described, err := m.Describe(req)
 		wantsProgress := err == nil && req.Members && req.Offsets
-		if wantsProgress && compat.Active(h.Catalog()) >= compat.V6 {
+		if wantsProgress {
 			g.describeProgress(h, described)
-		}
-		if wantsProgress && compat.Active(h.Catalog()) >= compat.V7 {
 			described.Progress = append(described.Progress, g.describeUncommitted(h, m.unchangedFor(h, g))...)
 		}
-		if err == nil && compat.Active(h.Catalog()) >= compat.V7 {
+		if err == nil {
 			described.Losses = g.losses.Describe(m.age(h))
 		}
 		m.finish(h, w, described, err)

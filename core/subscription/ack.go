@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -114,8 +113,7 @@ func (m *Machine) flushAcks(h host.Group) {
 		return
 	}
 	waits, limit := m.takeAcks(h)
-	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit}
-	c.partial = compat.Active(h.Catalog()) >= compat.V4
+	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit, partial: true}
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
 		if req.WhileLeased || m.checksDeliveries(w.id) {

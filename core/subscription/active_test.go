@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 )
 
@@ -24,7 +23,6 @@ func (b *bench) wantComplete(why string, g *call.Granted, partitions int) {
 
 func TestAnIncrementalGrantListsOnlyChangedPartitions(t *testing.T) {
 	b := newBench(t, 100)
-	b.Cat.Cluster = compat.V6
 	g := b.grantSince(0, 1)
 	b.wantComplete("at first", g, 100)
 	b.deliver("a", g.Generation, 1, span(5, 0, 3))
@@ -54,7 +52,6 @@ func TestAnIncrementalGrantListsOnlyChangedPartitions(t *testing.T) {
 
 func TestTheWatchOfAnIncrementalGrantEndsOnlyForARedelivery(t *testing.T) {
 	b := newBench(t, 100)
-	b.Cat.Cluster = compat.V6
 	g := b.grantSince(0, 1)
 	d := b.deliver("a", g.Generation, 1, span(5, 0, 1))
 	g = b.grantSince(g.Idle.ID, 2)

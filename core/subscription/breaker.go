@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -157,15 +156,14 @@ func (s scope) mustOpen(h host.Group) bool {
 	return s.ls.gate.MustOpen(h.Now(), breaker.Backlog{
 		OldestLease: d.oldestLease,
 		HasUntried:  func() bool { return d.hasUntried(h) },
-		Failed:      s.st.countSearchable(h),
+		Failed:      s.st.countSearchable(),
 	})
 }
 
 // countSearchable returns the number of failed messages that the breaker may try at a quick pace.
-func (s *subscription) countSearchable(h host.Group) (failed uint64) {
+func (s *subscription) countSearchable() (failed uint64) {
 	// In ordered mode, scheduled probes soon reach the one failed message of each partition.
-	// Before cluster version 7, their failures in a search would use attempts.
-	if !s.shared() || compat.Active(h.Catalog()) < compat.V7 {
+	if !s.shared() {
 		return 0
 	}
 	for i := range s.partitions {
@@ -216,7 +214,7 @@ func (s scope) syncBreaker(h host.Group) {
 			return true
 		}
 		note := s.noted(p.Partition).notes.edit(p.Offset)
-		if note.failedProbeOf == s.st.breaker.OpenedAt && s.m.delivery(s.st).blocksOthers(h, at) {
+		if note.failedProbeOf == s.st.breaker.OpenedAt && s.m.delivery(s.st).blocksOthers(at) {
 			s.ls.blocking = &at
 		}
 		note.failedProbeOf = s.st.breaker.OpenedAt
@@ -225,14 +223,14 @@ func (s scope) syncBreaker(h host.Group) {
 }
 
 // blocksOthers implements delivery.
-func (d *sharedDelivery) blocksOthers(_ host.Group, at place) bool {
+func (d *sharedDelivery) blocksOthers(at place) bool {
 	return d.st.partitions[at.partition].leases.HasSuccessor(at.offset)
 }
 
-// blocksOthers implements delivery. Before cluster version 7, a probe does not report the end of its log.
-func (d *orderedDelivery) blocksOthers(h host.Group, at place) bool {
+// blocksOthers implements delivery.
+func (d *orderedDelivery) blocksOthers(at place) bool {
 	mem := d.at(at.partition)
-	return max(mem.delivered, mem.logEnd) > at.offset+1 || compat.Active(h.Catalog()) < compat.V7
+	return max(mem.delivered, mem.logEnd) > at.offset+1
 }
 
 // delivered charges new leases to the breaker. With isProbe, the ranges have one message.
@@ -249,7 +247,7 @@ func (s scope) delivered(h host.Group, member model.MemberID, ranges []call.Rang
 	if probe.Failures > 0 {
 		s.noted(r.Partition).notes.edit(r.From).probedIn = s.ls.gate.Round()
 	}
-	number := s.ls.gate.ProbeSent(h.Now(), probe, s.st.countSearchable(h))
+	number := s.ls.gate.ProbeSent(h.Now(), probe, s.st.countSearchable())
 	// The new probe may succeed, so an earlier judgment is void.
 	s.ls.blocking = nil
 	if session := s.ls.sessions[member]; session != nil {

@@ -13,7 +13,6 @@ import (
 func bufferedBench(t *testing.T, settings model.SubscriptionSettings) *bench {
 	settings.MinBackoff, settings.MaxBackoff = time.Millisecond, time.Millisecond
 	b := sharedBench(t, 1, settings)
-	b.Cat.Cluster = compat.V6
 	def, _ := b.Cat.SubscriptionByID(b.nextID)
 	def.Changed = 1
 	return b
@@ -146,22 +145,25 @@ func TestSeekWaitsWhileBufferedMessagesAreSettled(t *testing.T) {
 	}
 }
 
-func TestAShareConsumerKeepsItsSessionThroughTheUpgrade(t *testing.T) {
+// A gateway of 0.7.0 whose catalog lags does not state the consumer, and sends a stream without a sequence instead.
+func TestAShareConsumerKeepsItsSessionInEitherFormOfPull(t *testing.T) {
 	b := bufferedBench(t, model.SubscriptionSettings{})
-	pull := &call.Pull{Consumer: call.ConsumerShare, Detached: &call.Detached{}, Buffered: call.Buffered{On: true}}
 	b.grant("a", 0)
-	for i, version := range []compat.Version{compat.V6, compat.V7} {
-		b.Cat.Cluster = version
+	for i, form := range []struct {
+		consumer call.Consumer
+		stream   uint64
+		snapshot compat.Version
+	}{{call.ConsumerNative, 1, compat.V6}, {call.ConsumerShare, 0, compat.V7}} {
 		offset := model.Offset(i)
 		req := b.detachedRead(0, offset, offset+1)
-		req.Consumer, req.Buffered = call.EncodeConsumer(pull, version)
+		req.Consumer, req.Buffered = form.consumer, call.Buffered{On: true, Stream: form.stream}
 		b.wantGave(must[*call.Delivered](b, req), got{offset, 1})
 		b.restartFromSnapshot()
-		b.wantSnapshotVersion(version)
+		b.wantSnapshotVersion(form.snapshot)
 
 		b.keepAlive(2 * model.DefaultSessionTimeout)
 		if members := b.view().Members; len(members) != 1 || members[0].Leased != uint64(i+1) {
-			t.Fatalf("at version %d the members are %+v; want one with %d leases", version, members, i+1)
+			t.Fatalf("after pull %d the members are %+v; want one with %d leases", i, members, i+1)
 		}
 	}
 }
@@ -170,7 +172,6 @@ func TestFailoversDoNotRestartAShareConsumersLock(t *testing.T) {
 	const lock, step = 30 * time.Second, 10 * time.Second
 	for _, renews := range []bool{false, true} {
 		b := bufferedBench(t, model.SubscriptionSettings{AckDeadline: lock})
-		b.Cat.Cluster = compat.V7
 		b.grant("a", 0)
 		req := b.detachedRead(0, 0, 1)
 		req.Detached.Lease = lock
@@ -193,17 +194,14 @@ func TestFailoversDoNotRestartAShareConsumersLock(t *testing.T) {
 func TestAShareConsumerLeavesKeysToTheOtherMembers(t *testing.T) {
 	const keys = 12
 	b := bufferedBench(t, model.SubscriptionSettings{KeyOrdered: true})
-	b.Cat.Cluster = compat.V7
 	members := []model.MemberID{"a", "b", "c"}
 	for _, m := range members {
 		b.grant(m, 0)
 	}
-	pull := &call.Pull{Consumer: call.ConsumerShare, Detached: &call.Detached{},
-		Buffered: call.Buffered{On: true, OnePerKey: true}}
 	for _, m := range members {
 		req := b.detachedRead(0, 0, 2*keys)
 		req.Member = m
-		req.Consumer, req.Buffered = call.EncodeConsumer(pull, compat.V7)
+		req.Consumer, req.Buffered = call.ConsumerShare, call.Buffered{On: true, OnePerKey: true}
 		for i := range req.Keys {
 			req.Keys[i] = keyHash(string(rune('a' + i%keys)))
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -105,30 +104,25 @@ func (m *Machine) withReason(h host.Group, c command, waits []*wait) command {
 	if !ok {
 		return c
 	}
-	why, supported := reason{cause: causeTimedOut}, compat.Active(h.Catalog()) >= compat.V3
-	if members, ok := c.(*membersCommand); ok {
-		why.cause, supported = causeMemberLost, supported && len(members.died) > 0
+	members, isMembers := c.(*membersCommand)
+	if isMembers && len(members.died) == 0 {
+		return c // no delivery fails
+	}
+	why := reason{cause: causeTimedOut}
+	if isMembers {
+		why.cause = causeMemberLost
 	} else if len(waits) > 0 {
 		req := waits[0].req.(*call.NackCursors)
-		// A detail proves that the version is active, even if the local catalog lags.
-		why, supported = m.nackReason(h, waits[0], req.Detail), supported || req.Detail != nil
+		why = m.nackReason(h, waits[0], req.Detail)
 		if req.MemberLost {
-			why.cause, supported = causeMemberLost, true
+			why.cause = causeMemberLost
 		}
 	}
-	// A breaker proves that version 6 is active, too, and needs the limit to keep its budget.
-	st := m.state.subscriptions[subscriptionOf(inner)]
-	members, isMembers := c.(*membersCommand)
-	failsAny := !isMembers || len(members.died) > 0
-	if failsAny && st != nil && (st.breaker.Enabled || compat.Active(h.Catalog()) >= compat.V6) {
-		supported = true
+	if st := m.state.subscriptions[subscriptionOf(inner)]; st != nil {
 		why.timed = true
 		why.attempts = m.terms(h, st.id).attempts
 		why.deferred = len(waits) > 0 && isDeferral(waits[0].req.(*call.NackCursors))
-		why.excusesTripping = st.breaker.Enabled && compat.Active(h.Catalog()) >= compat.V7
-	}
-	if !supported {
-		return c
+		why.excusesTripping = st.breaker.Enabled
 	}
 	return &reasonCommand{inner, why}
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -27,22 +26,19 @@ func (b *bench) nackWith(d *call.Delivered, detail *call.NackDetail, offsets ...
 func TestDeadLetterNamesItsCause(t *testing.T) {
 	const short, long = time.Second, time.Minute
 	for _, tc := range []struct {
-		version      compat.Version
 		attempts     uint32
 		ack, session time.Duration
 		detail       *call.NackDetail
 		want         string
 	}{
-		{compat.V3, 1, long, long, &call.NackDetail{Error: "no user"}, "nacked|nacked on attempt 1 of 1|no user"},
-		{compat.V3, 5, long, long, &call.NackDetail{Error: "bad", Reject: true}, "rejected|rejected on attempt 1 of 5|bad"},
-		{compat.V3, 1, short, long, nil, "timed-out|ack deadline passed on attempt 1 of 1|"},
-		{compat.V3, 1, long, short, nil, "member-lost|member's session expired on attempt 1 of 1|"},
-		{compat.V2, 1, short, long, nil, "|not acknowledged in 1 deliveries; 1 are allowed|"},
+		{1, long, long, &call.NackDetail{Error: "no user"}, "nacked|nacked on attempt 1 of 1|no user"},
+		{5, long, long, &call.NackDetail{Error: "bad", Reject: true}, "rejected|rejected on attempt 1 of 5|bad"},
+		{1, short, long, nil, "timed-out|ack deadline passed on attempt 1 of 1|"},
+		{1, long, short, nil, "member-lost|member's session expired on attempt 1 of 1|"},
 	} {
 		for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
 			t.Run(fmt.Sprint(mode, tc.want), func(t *testing.T) {
 				c := newCemetery(t, tc.attempts)
-				c.Cat.Cluster = tc.version
 				c.settings.Mode, c.settings.AckDeadline, c.settings.SessionTimeout = mode, tc.ack, tc.session
 				c.create()
 				if d := c.pull("a", 0, 1); tc.detail != nil {
@@ -63,7 +59,7 @@ func TestDeadLetterNamesItsCause(t *testing.T) {
 				var counts DeadLetterCounts
 				c.machine().CountDeadLetters(&counts)
 				counts.Each(func(cause string, n uint64) {
-					if counted := cause == got[AttributeCause] || cause == "unknown" && tc.version < compat.V3; counted != (n == 1) {
+					if counted := cause == got[AttributeCause]; counted != (n == 1) {
 						t.Errorf("%d letters are counted as %s", n, cause)
 					}
 				})
@@ -74,7 +70,6 @@ func TestDeadLetterNamesItsCause(t *testing.T) {
 
 func TestSnapshotHoldsEachErrorTextOnce(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{MaxAttempts: 2, DeadLetterTopic: "missing"})
-	b.Cat.Cluster = compat.V3
 	d, long := b.draw("a", 0, 5, 5), strings.Repeat("x", 2*call.MaxNackErrorBytes)
 	b.nackWith(d, &call.NackDetail{Error: long, Reject: true}, 0, 2)
 	b.nackWith(d, &call.NackDetail{Error: "other", Reject: true}, 1)

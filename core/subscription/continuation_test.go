@@ -5,13 +5,11 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func continuingBench(t *testing.T, partitions int) *bench {
 	b := newBench(t, partitions)
-	b.Cat.Cluster = compat.V6
 	return b
 }
 
@@ -58,12 +56,6 @@ func TestADeliveryNamesTheLastNackAlsoAfterAFailover(t *testing.T) {
 	b.wantContinuations(b.pull("a", 2, 3), call.Continuation{Fence: g, After: 1, Nack: 77})
 	b.failover()
 	b.wantContinuations(b.pull("a", 3, 3), call.Continuation{Fence: g, Nack: 77})
-}
-
-func TestAClusterBelowVersion6StatesNoContinuation(t *testing.T) {
-	b := newBench(t, 1)
-	b.Cat.Cluster = compat.V5
-	b.wantContinuations(b.pull("a", 1, 3))
 }
 
 // The survivor may have missed acks. Under the same fence, the member would drop those messages as repetitions.

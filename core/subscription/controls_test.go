@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
@@ -15,7 +14,7 @@ func controlBench(t *testing.T, partitions int, s model.SubscriptionSettings) *b
 	b := newBench(t, partitions)
 	b.StepDown()
 	s.SessionTimeout, s.AckDeadline, s.MinBackoff = 10*time.Minute, 10*time.Minute, time.Millisecond
-	b.Cat.Cluster, b.settings = compat.V6, s
+	b.settings = s
 	b.create()
 	b.Lead()
 	return b
@@ -81,8 +80,9 @@ func TestAckSoonAfterFailuresKeepsTheBreakerClosed(t *testing.T) {
 	b.giveBack("a", b.draw("a", 0, 10, 20), 0, offsets(0, 10)...)
 	b.pass(time.Minute)
 	b.wantBreaker(call.BreakerClosed, breaker.Budget)
-	if got := b.attemptsOf(0, 9); got != 2 {
-		t.Fatalf("%d attempts", got)
+	// The breaker was tripping when offset 9 first failed, so that failure used no attempt.
+	if first, last := b.attemptsOf(0, 0), b.attemptsOf(0, 9); first != 2 || last != 1 {
+		t.Fatalf("offsets 0 and 9 have used %d and %d attempts", first, last)
 	}
 }
 
@@ -292,7 +292,7 @@ func TestSkipAnyUnacknowledgedMessage(t *testing.T) {
 
 func TestMessageWhoseDeadLetterIsUnderWayCannotBeDiscarded(t *testing.T) {
 	c := newCemetery(t, 5)
-	c.Cat.Cluster, c.down[deadGroup] = compat.V6, true
+	c.down[deadGroup] = true
 	must[*call.Empty](c.bench, &call.SkipDelivery{Target: target(), By: "ops"})
 	c.serve()
 	_ = c.fails(&call.SkipDelivery{Target: target(), Discard: true}, model.FailedPrecondition, "")
@@ -318,20 +318,6 @@ func TestSkipRevokesAnOrderedDelivery(t *testing.T) {
 	must[*call.Empty](b, &call.SkipDelivery{Target: target(), Discard: true})
 	b.fenced("a", g, 0, 3)
 	b.wantRanges(b.pull("a", 0, 3).Ranges, span(0, 1, 4))
-}
-
-// Replicas of release 0.5.0 must be able to read everything until the cluster is finalized.
-func TestNothingNeedsVersion6BeforeIt(t *testing.T) {
-	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
-	b.Cat.Cluster = compat.V5
-	b.giveBack("a", b.draw("a", 0, 3, 10), time.Minute, 0)
-	d := b.described()
-	if b.machine().state.subscriptions[b.nextID].hasControls() || d.Health.Known() || d.Cursors[0].Obstacle.Kind != 0 {
-		t.Fatalf("the state or the description needs version 6: %+v", d)
-	}
-	if got := call.ObstacleOf(d.Cursors[0].Waits); got != (call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Minute}) {
-		t.Fatalf("the obstacle is %+v", got)
-	}
 }
 
 func TestFailuresOfAnOutageDoNotCountAfterAFailover(t *testing.T) {

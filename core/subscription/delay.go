@@ -6,16 +6,14 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// The leader times redelivery delays and leases on its monotonic clock. From cluster
-// version 2 on, the log also records when a delay or a long extension ends, by the log's
-// age clock, and a new leader resumes these timers. Other leases need no record, because a
-// new leader gives each a full ack deadline.
+// The leader times redelivery delays and leases on its monotonic clock. The log also records when a delay or a long
+// extension ends, by the log's age clock, and a new leader resumes these timers. Other leases need no record, because
+// a new leader gives each a full ack deadline.
 
 // nackCommand applies a nack and records when its messages may be redelivered.
 type nackCommand struct {
@@ -135,13 +133,10 @@ func (m *Machine) nackTerms(h host.Group, id model.SubscriptionID, delay time.Du
 	return t
 }
 
-// proposeNack proposes a nack, with its delay if the cluster version allows that.
+// proposeNack proposes a nack, with its delay.
 func (m *Machine) proposeNack(h host.Group, w *wait, nack failingCommand, delay time.Duration) {
-	if compat.Active(h.Catalog()) >= compat.V2 {
-		t := m.nackTerms(h, w.id, delay)
-		nack = &nackCommand{nack, t.minBackoff, t.maxBackoff}
-	}
-	m.proposeFor(h, nack, w)
+	t := m.nackTerms(h, w.id, delay)
+	m.proposeFor(h, &nackCommand{nack, t.minBackoff, t.maxBackoff}, w)
 }
 
 // maxExcusedBackoffs bounds how far excused failures lengthen a delay, which must not outlast the outage by much.
@@ -191,7 +186,7 @@ func (m *Machine) finishExtend(
 			return !part.extended()
 		})
 	}
-	if len(c.items) == 0 || compat.Active(h.Catalog()) < compat.V2 {
+	if len(c.items) == 0 {
 		m.confirm(h, w, resp, nil)
 	} else {
 		w.said = &said{resp: resp}

@@ -11,11 +11,10 @@ import (
 )
 
 // inBothModes runs f on a subscription whose member "a" holds offset 0.
-func inBothModes(t *testing.T, v compat.Version, f func(b *bench, d *call.Delivered)) {
+func inBothModes(t *testing.T, f func(b *bench, d *call.Delivered)) {
 	for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
 		t.Run(fmt.Sprint("mode ", mode), func(t *testing.T) {
 			b := configured(t, 1, model.SubscriptionSettings{Mode: mode, MinBackoff: 600 * time.Second})
-			b.Cat.Cluster = v
 			f(b, b.draw("a", 0, 1, 1))
 		})
 	}
@@ -57,7 +56,7 @@ func (b *bench) wantSnapshotVersion(want compat.Version) {
 
 func TestDelaySurvivesFailovers(t *testing.T) {
 	for delay, ends := range map[time.Duration]time.Duration{0: 600 * time.Second, time.Hour: time.Hour} {
-		inBothModes(t, compat.V2, func(b *bench, d *call.Delivered) {
+		inBothModes(t, func(b *bench, d *call.Delivered) {
 			b.giveBack("a", d, delay, 0)
 			for range 3 {
 				b.Advance(ends/3 - time.Second)
@@ -65,7 +64,7 @@ func TestDelaySurvivesFailovers(t *testing.T) {
 				b.restartFromSnapshot()
 				b.wantGave(b.draw("b", 0, 1, 1))
 			}
-			b.wantSnapshotVersion(compat.V2)
+			b.wantSnapshotVersion(compat.V6) // for the time of the failure
 			b.Advance(3 * time.Second)
 			b.wantGave(b.draw("b", 0, 1, 1), got{0, 2})
 			b.ackEach("b", b.view().Generation, 0)
@@ -75,7 +74,7 @@ func TestDelaySurvivesFailovers(t *testing.T) {
 }
 
 func TestDelaySurvivesAChangeOfMembers(t *testing.T) {
-	inBothModes(t, compat.V1, func(b *bench, d *call.Delivered) {
+	inBothModes(t, func(b *bench, d *call.Delivered) {
 		b.giveBack("a", d, 5*time.Second, 0)
 		must[*call.Empty](b, &call.Leave{Target: target(), Member: "a"})
 		b.wantGave(b.draw("b", 0, 1, 1))
@@ -89,7 +88,7 @@ func TestExtensionSurvivesAFailover(t *testing.T) {
 		200 * time.Second: 190 * time.Second,
 		0:                 model.DefaultAckDeadline,
 	} {
-		inBothModes(t, compat.V2, func(b *bench, d *call.Delivered) {
+		inBothModes(t, func(b *bench, d *call.Delivered) {
 			b.extendBy(d, 600*time.Second)
 			b.extendBy(d, second)
 			b.keepAlive(10*time.Second, "a")
@@ -104,23 +103,10 @@ func TestExtensionSurvivesAFailover(t *testing.T) {
 }
 
 func TestRoutineExtensionWritesNoEntry(t *testing.T) {
-	inBothModes(t, compat.V2, func(b *bench, d *call.Delivered) {
+	inBothModes(t, func(b *bench, d *call.Delivered) {
 		before := len(b.Log.Entries)
 		if b.extendBy(d, 0); len(b.Log.Entries) != before {
 			b.Fatal("an extension by the ack deadline wrote an entry")
-		}
-	})
-}
-
-func TestVersion1RecordsNoTimers(t *testing.T) {
-	inBothModes(t, compat.V1, func(b *bench, d *call.Delivered) {
-		b.extendBy(d, 600*time.Second)
-		b.giveBack("a", d, time.Hour, 0)
-		b.wantSnapshotVersion(compat.V1)
-		for _, e := range b.Log.Entries {
-			if v, err := compat.OfEntry(testGroup, e.Data); err != nil || v != compat.V1 {
-				b.Fatalf("entry %d needs cluster version %d (%v)", e.Index, v, err)
-			}
 		}
 	})
 }

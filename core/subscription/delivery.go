@@ -78,7 +78,7 @@ type delivery interface {
 	// minDelay returns the least time before a failed message's next attempt.
 	minDelay(h host.Group, f *failure, t *terms) time.Duration
 	// blocksOthers reports whether a later message is known to wait for this one.
-	blocksOthers(h host.Group, at place) bool
+	blocksOthers(at place) bool
 	// renewUnread returns the call's UnreadExtended.Deliveries.
 	renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64
 	// hasUntried reports whether a breaker's search has messages left.

@@ -13,7 +13,6 @@ import (
 // detachedBench has leased offsets 0 to 2, all of one key, to member a for a minute.
 func detachedBench(t *testing.T) (*bench, *call.Delivered) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
-	b.Cat.Cluster = compat.V2
 	b.grant("a", 1)
 	return b, must[*call.Delivered](b, b.detachedRead(1, 0, 3))
 }

@@ -75,8 +75,7 @@
 //   - 1 <= fence <= generation.
 //   - What is acked ahead of a cursor lies above it, in ranges that do not touch;
 //     none is forgotten. Of an ack that would leave too many of them, the part that
-//     fits is applied (partial_ack.go), or nothing before cluster version 4. It is
-//     reported as throttled either way.
+//     fits is applied (partial_ack.go), and the ack is reported as throttled.
 //   - What a filter does not want is taken as acked when a pull went over it.
 //   - A cursor falls by a seek only. An ack is accepted iff its member owns the
 //     partition and fence <= ack's generation <= generation.
@@ -101,8 +100,8 @@
 //
 //   - What is out is replicated state: a message has one holder at a time, by an
 //     entry that was applied before the pull is answered. So the limits hold over
-//     failovers. A new leader restarts ack deadlines, and from cluster version 2 on
-//     resumes nack delays and longer extensions.
+//     failovers. A new leader restarts ack deadlines, and resumes nack
+//     delays and longer extensions.
 //   - A message is open until it is acked, save while it is out, waits after a
 //     nack, or is a dead letter. What came back and what is new take turns.
 //   - A nack or an extension names the current delivery. An ack counts whatever

@@ -196,8 +196,7 @@ func (d *sharedDelivery) suspectStreams(now model.Mono) {
 	}
 }
 
-// inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping;
-// members state their kind from cluster version 7.
+// inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping.
 func (d *sharedDelivery) inheritMembers(now model.Mono) {
 	for i := range d.st.members {
 		if mb := &d.st.members[i]; mb.consumer == call.ConsumerPubSubStream {

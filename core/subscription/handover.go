@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -34,10 +33,8 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	}
 	assignment.Expired = extended.expired
 	assignment.Skipped = ls.skips.list(h.Now(), t.session)
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		assignment.Paused = st.pause.on
-		assignment.AcceptsUnstarted = st.shared()
-	}
+	assignment.Paused = st.pause.on
+	assignment.AcceptsUnstarted = st.shared()
 	if req.Extension != 0 {
 		assignment.ValidFor = min(assignment.ValidFor, req.Extension)
 	}

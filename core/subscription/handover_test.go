@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -28,6 +27,7 @@ func TestALateAckDoesNotEndAKeysRedelivery(t *testing.T) {
 		t.Fatalf("the repeated ack of the key x: %v", r.Err)
 	}
 	b.failover()
+	b.Advance(model.DefaultMinBackoff)
 	second := b.draw("b", 1, 4, 4, "x", "y")
 	b.wantGave(second, got{1, 2}, got{3, 1})
 	if r := b.ackDelivery("a", first, 3); r.Err == nil {
@@ -162,9 +162,7 @@ func TestAnAckAfterAFailoverAndASeekCoversOnlyDeliveredMessages(t *testing.T) {
 }
 
 func keyOrderedBench(t *testing.T) *bench {
-	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
-	b.Cat.Cluster = compat.V5
-	return b
+	return sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
 }
 
 func TestAKeyOrderedSeekAwaitsHandlersAcrossAFailover(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -60,24 +59,16 @@ func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *le
 		}
 		resp.Members = append(resp.Members, state)
 	}
-	hasHealth := compat.Active(h.Catalog()) >= compat.V6
 	for i, status := range m.partitionStatuses(h, st) {
 		p, part := model.Partition(i), &st.partitions[i]
 		state := call.CursorState{Partition: p, Cursor: part.cursor, Owner: part.owner, Fence: part.fence,
 			Leased: status.leased, Returned: part.returned}
-		obstacle, text := m.scope(st).obstacle(h, p, status.limit, &t)
-		if state.Waits = text; hasHealth {
-			state.Obstacle = obstacle
-		}
+		state.Obstacle, state.Waits = m.scope(st).obstacle(h, p, status.limit, &t)
 		resp.Cursors = append(resp.Cursors, state)
 	}
-	if hasHealth {
-		m.scope(st).describeHealth(h, resp)
-		m.scope(st).describeLosses(h, resp)
-	}
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		m.scope(st).describeOutcomes(h, resp, &t)
-	}
+	m.scope(st).describeHealth(h, resp)
+	m.scope(st).describeLosses(h, resp)
+	m.scope(st).describeOutcomes(h, resp, &t)
 	m.finish(h, w, resp, nil)
 }
 
@@ -90,9 +81,8 @@ func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (cal
 	if l != noLimit {
 		return call.Obstacle{Kind: call.ObstacleLimit, Limit: limitNames[l]}, s.m.explain(l, part, t)
 	}
-	// The gateways of cluster version 1 treat any text as an error.
 	until := s.noted(p).delayEnd(part.cursor)
-	if until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
+	if until <= h.Now() {
 		return call.Obstacle{}, ""
 	}
 	delay := until.Sub(h.Now())

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -84,7 +83,6 @@ func TestRedeliveriesAreCountedOverSeeks(t *testing.T) {
 
 func TestAThrottledAckIsNotARunningHandler(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	b.Cat.Cluster = compat.V6
 	b.machine().config.MaxAhead = 1
 	d := b.draw("a", 0, 5, 5)
 	running := func() call.RunningMessage { return b.describe().Cursors[0].Health.Running }
@@ -103,7 +101,6 @@ func TestAThrottledAckIsNotARunningHandler(t *testing.T) {
 
 func TestAFailoverDoesNotRestartTheTimeWithoutProgress(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	b.Cat.Cluster = compat.V7
 	for range 10 {
 		b.giveBack("a", b.draw("a", 0, 1, 1), time.Second, 0)
 		b.live("a", 2*time.Second)
@@ -116,7 +113,6 @@ func TestAFailoverDoesNotRestartTheTimeWithoutProgress(t *testing.T) {
 
 func TestAnAckUnderAnotherNameCountsForTheHolder(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	b.Cat.Cluster = compat.V7
 	d := b.draw("a", 0, 5, 5)
 	b.live("a", 5*time.Second)
 	b.ackEach("pubsub", d.Generation, 0, 1)
@@ -127,7 +123,6 @@ func TestAnAckUnderAnotherNameCountsForTheHolder(t *testing.T) {
 
 func TestAFailureAfterAHangDoesNotRestartTheTimeWithoutProgress(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{StuckAfter: 10 * time.Second, AckDeadline: time.Minute})
-	b.Cat.Cluster = compat.V7
 	d := b.draw("a", 0, 1, 1)
 	b.live("a", 30*time.Second)
 	b.giveBack("a", d, 0, 0)

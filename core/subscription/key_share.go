@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -139,9 +138,6 @@ func (d *sharedDelivery) heldKeys() heldKeys {
 
 // findSurplus sets the keys that their members are not refilled with. b must have its leases.
 func (d *sharedDelivery) findSurplus(h host.Group, b *backlog) {
-	if compat.Active(h.Catalog()) < compat.V3 { // passing over a message needs a scan
-		return
-	}
 	users := d.keyUsers(b, h.Now())
 	hasLimit := func(mb member) bool { return d.workers[mb.joined] != nil && d.workers[mb.joined].keyLimit > 0 }
 	if users == nil && !slices.ContainsFunc(d.st.members, hasLimit) {

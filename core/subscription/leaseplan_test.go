@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +24,6 @@ func TestSuspectsDoNotOvertakeTheCursor(t *testing.T) {
 
 func TestRepeatedCrashesIsolateAMessageBeforeItsLastAttempt(t *testing.T) {
 	b := configured(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 15, DeadLetterTopic: "dead"})
-	b.Cat.Cluster = compat.V7
 	for attempt := range uint32(maxSharedCrashes) {
 		b.wantGave(b.draw("a", 0, 2, 2), got{0, attempt + 1}, got{1, attempt + 1})
 		b.Advance(model.DefaultSessionTimeout)

@@ -10,8 +10,8 @@ import (
 
 // With key order, the backlog of one slow key can fill a member, and a failing key can take every pull.
 // A look-ahead pull therefore prefers heads: the first messages of keys that have no lease. It reads past
-// the messages of busy keys, and its lease entry records their keys without leasing them. That needs
-// cluster version 3, and reaches as far as a partition's window.
+// the messages of busy keys, and its lease entry records their keys without leasing them. That
+// reaches as far as a partition's window.
 
 const (
 	// slowLease is the age of a member's oldest lease from which its pulls look ahead. For faster

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
@@ -107,9 +106,6 @@ func (v *lossCommand) add(h host.Group, s scope) {
 // recordLoss must precede an entry that passes deleted messages, which may overtake the partition's announcement.
 // If it returns false, that entry must not be proposed.
 func (s scope) recordLoss(h host.Group, start place) bool {
-	if compat.Active(h.Catalog()) < compat.V7 {
-		return true
-	}
 	c := &lossCommand{start: start}
 	c.add(h, s)
 	return len(c.readers) == 0 || s.m.propose(h, c)
@@ -177,11 +173,8 @@ func (m *Machine) lossApplied(h host.Group, p *proposal) {
 	}
 }
 
-// describeLosses adds the counts of cluster version 7 to a description.
+// describeLosses adds the counts of unhandled messages to a description.
 func (s scope) describeLosses(h host.Group, d *call.Description) {
-	if compat.Active(h.Catalog()) < compat.V7 {
-		return
-	}
 	d.Unhandled = call.Unhandled{Known: true, Losses: s.st.losses.Describe(s.m.age(h)),
 		DiscardedBySkip: s.st.discardedBySkip}
 	for i := range d.Cursors {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -16,8 +15,6 @@ import (
 //   - After a delivery of only old messages with a redelivery among them, new messages go first.
 //   - Old and new messages each rotate through the partitions.
 //   - Within a partition, redeliveries continue after the previous one.
-//
-// Before cluster version 3 a grant has one range per partition, so only partitions take turns.
 
 // offered is a range that a pull may read.
 type offered struct {
@@ -45,7 +42,7 @@ func (d *sharedDelivery) nextTurn(h host.Group, c *competing, mb memberBacklog, 
 	case b.suspects > 0:
 	case !d.st.keyed:
 		t.newFirst, t.sweeps = t.newFirst != d.redelivered, true
-	case compat.Active(h.Catalog()) >= compat.V3 && d.looksAhead(c, mb, h.Now()):
+	case d.looksAhead(c, mb, h.Now()):
 		t.lookAhead, t.sweeps = true, true
 		t.headsOnly = b.hasHeads()
 		t.newFirst = !t.headsOnly || !d.headsFirst
@@ -59,7 +56,7 @@ func (b *backlog) hasHeads() bool {
 
 // offer returns the ranges that a session may read, without those in reserved, which may be nil.
 func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved []intervals, t *terms) []offered {
-	all, split := make([]offered, 0, len(d.st.partitions)), compat.Active(h.Catalog()) >= compat.V3
+	all := make([]offered, 0, len(d.st.partitions))
 	ahead, b := int(d.m.aheadLimit(h)), d.backlog(h, t)
 	for i := range d.st.partitions {
 		n, part, pb := model.Partition(i), &d.st.partitions[i], &b.partitions[i]
@@ -82,15 +79,13 @@ func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved
 		if reserved != nil {
 			shut.addAll(reserved[i], 0)
 		}
-		bounds, sweep := []model.Offset{part.cursor, noEnd}, interval{}
-		if split {
-			// At the limit of acked ranges, the ack of the message at the cursor may be the only one accepted.
-			if order.sweeps && len(part.acked) < ahead {
-				sweep = d.at(n).sweep
-			}
-			sweep = interval{min(max(sweep.from, part.cursor), edge), min(max(sweep.to, part.cursor), edge)}
-			bounds = []model.Offset{part.cursor, sweep.from, sweep.to, edge, noEnd}
+		var sweep interval
+		// At the limit of acked ranges, the ack of the message at the cursor may be the only one accepted.
+		if order.sweeps && len(part.acked) < ahead {
+			sweep = d.at(n).sweep
 		}
+		sweep = interval{min(max(sweep.from, part.cursor), edge), min(max(sweep.to, part.cursor), edge)}
+		bounds := []model.Offset{part.cursor, sweep.from, sweep.to, edge, noEnd}
 		for k, from := range bounds[:len(bounds)-1] {
 			x := interval{from, bounds[k+1]}
 			if o, ok := part.opening(n, shut, x); ok && (o.old || !full) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -443,9 +442,7 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 		d.m.finish(h, w, nil, err)
 		return
 	}
-	if compat.Active(h.Catalog()) >= compat.V6 {
-		resp.Continuations = d.continuations(req.Member, resp.Ranges)
-	}
+	resp.Continuations = d.continuations(req.Member, resp.Ranges)
 	skipping := d.mayHaveSkips(req.Member)
 	resp.Skipped = d.skips(skipping)
 	for _, p := range skipping {

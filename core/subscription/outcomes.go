@@ -69,7 +69,7 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 	return othersSucceed && !s.st.hasSeveralRepeatedFailures()
 }
 
-// describeOutcomes adds the facts that need cluster version 7 to a description.
+// describeOutcomes adds the outcomes of deliveries to a description.
 func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 	now := h.Now()
 	outcomeTime := s.ls.health.OutcomeTime(now)

@@ -4,14 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func TestOnlyASingleFailingMessageFailsAlone(t *testing.T) {
 	for _, failing := range []model.Offset{1, 2} {
 		b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
-		b.Cat.Cluster = compat.V7
 		var log testLog
 		for range 30 {
 			log.end += 5
@@ -25,7 +23,6 @@ func TestOnlyASingleFailingMessageFailsAlone(t *testing.T) {
 
 func TestTheLastMessageToRecoverDoesNotFailAlone(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared})
-	b.Cat.Cluster = compat.V7
 	var log testLog
 	for range 30 {
 		log.end += 5

@@ -5,40 +5,32 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 	"pgregory.net/rapid"
 )
 
 func TestAckAtTheRangeLimit(t *testing.T) {
-	for version, want := range map[compat.Version]PartitionView{
-		compat.V3: {Cursor: 0, Acked: 2},
-		compat.V4: {Cursor: 1, Acked: 3},
-	} {
-		b := newBench(t, 1)
-		b.Cat.Cluster = version
-		b.machine().config.MaxAhead = 2
-		d := b.pull("a", 0, 100)
-		if r := b.single("a", d.Generation, 0, 3, 6); r.Err != nil {
-			t.Fatal(r.Err)
-		}
-		// 0 is at the cursor and 7 extends a range. 10 needs a third range.
-		r := b.single("a", d.Generation, 0, 10, 7, 0)
-		if r.Err == nil || r.Err.Reason != model.ReasonThrottled || r.Err.RetryAfter <= 0 {
-			t.Fatalf("version %d: the error is %v", version, r.Err)
-		}
-		b.failover() // the follower applies the same entries, whatever its own limit is
-		if got := b.view().Partitions[0]; got.Cursor != want.Cursor || got.Acked != want.Acked || r.Cursor != got.Cursor {
-			t.Errorf("version %d: the partition is %+v and the result %+v; want %+v", version, got, r, want)
-		}
+	b := newBench(t, 1)
+	b.machine().config.MaxAhead = 2
+	d := b.pull("a", 0, 100)
+	if r := b.single("a", d.Generation, 0, 3, 6); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	// 0 is at the cursor and 7 extends a range. 10 needs a third range.
+	r := b.single("a", d.Generation, 0, 10, 7, 0)
+	if r.Err == nil || r.Err.Reason != model.ReasonThrottled || r.Err.RetryAfter <= 0 {
+		t.Fatalf("the error is %v", r.Err)
+	}
+	b.failover() // the follower applies the same entries, whatever its own limit is
+	if got := b.view().Partitions[0]; got.Cursor != 1 || got.Acked != 3 || r.Cursor != got.Cursor {
+		t.Errorf("the partition is %+v and the result %+v; want cursor 1 and 3 acks", got, r)
 	}
 }
 
 // The ack at the cursor releases held acks, which add ranges. That must not make it fail.
 func TestHeldAcksDoNotBlockTheCursor(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
-	b.Cat.Cluster = compat.V4
 	b.machine().config.MaxAhead = 1
 	b.grant("a", 1)
 	read := b.detachedRead(1, 0, 5)
@@ -57,7 +49,6 @@ func TestRangeLimitDoesNotBlockARedelivery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := configured(t, 1, settings)
-			b.Cat.Cluster = compat.V4
 			b.machine().config.MaxAhead = 1
 			b.draw("a", 0, 1, 1)
 			b.Advance(model.DefaultSessionTimeout / 2)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
@@ -126,7 +125,6 @@ func TestGoodMessagesAmongBadOnesAreFound(t *testing.T) {
 func TestFailedGoodMessagesAreFound(t *testing.T) {
 	for _, failsOver := range []bool{false, true} {
 		b, log := controlBench(t, 1, sharedWithBreaker(0)), testLog{end: 200}
-		b.Cat.Cluster = compat.V7
 		b.handleFor(3*time.Second, log, 200, isNever)
 		b.wantBreaker(call.BreakerOpen, breaker.Budget)
 		if failsOver {
@@ -140,7 +138,6 @@ func TestFailedGoodMessagesAreFound(t *testing.T) {
 
 func TestAGoodMessageAmongFailedOnesIsFoundAfterALongOutage(t *testing.T) {
 	b, log := controlBench(t, 1, sharedWithBreaker(0)), testLog{end: 40}
-	b.Cat.Cluster = compat.V7
 	b.handleFor(2*time.Minute, log, 40, isNever)
 	if good, _ := b.handleFor(25*time.Second, log, 40, func(o model.Offset) bool { return o == 7 }); good != 1 {
 		t.Fatal("the good message still waits")
@@ -154,7 +151,6 @@ func TestProbesArePacedAndSlowDownWhenAllHaveBeenTried(t *testing.T) {
 	}
 
 	b, log = openBreaker(t, false, breaker.Threshold)
-	b.Cat.Cluster = compat.V7
 	b.handleFor(20*time.Second, log, 100, isNever)
 	if _, calls := b.handleFor(30*time.Second, log, 100, isNever); calls < 10 || calls > 15 {
 		t.Fatalf("%d probes in 30 s; want one of each message in 10 s", calls)
@@ -198,7 +194,6 @@ func TestTheBreakerKeepsTheLastMessageOfAPartition(t *testing.T) {
 func benchWithDeadLetterTopic(t *testing.T, partitions int, s model.SubscriptionSettings) *bench {
 	s.DeadLetterTopic = "dead"
 	b := controlBench(t, partitions, s)
-	b.Cat.Cluster = compat.V7
 	b.Cat.PutTopic(&model.Topic{ID: 2, Name: "dead", Partitions: []model.GroupID{deadGroup}})
 	return b
 }
@@ -220,7 +215,6 @@ func TestFailuresLeaveRoomInTheWindowForProbes(t *testing.T) {
 
 func TestSecondOutageUsesNoAttemptsInASearch(t *testing.T) {
 	b, log := controlBench(t, 1, sharedWithBreaker(5)), testLog{end: 2000}
-	b.Cat.Cluster = compat.V7
 	b.handleFor(3*time.Second, log, 10, isNever)
 	isFirst := true
 	b.handleFor(20*time.Second, log, 100, func(model.Offset) bool {

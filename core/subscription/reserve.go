@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// From cluster version 3 on, deliveries report how far the logs reach. While enough messages are
+// Deliveries report how far the logs reach. While enough messages are
 // known to exist and any of them will do, each waiting pull reserves ranges of its own and reads
 // nothing else. Other pulls reserve counts, as dispatch.go describes.
 
@@ -47,8 +46,7 @@ func (d *sharedDelivery) knownEnd(p model.Partition) model.Offset {
 func (d *sharedDelivery) mayReserve(h host.Group, req *call.Grant, want uint64, b *backlog, t *terms) bool {
 	session := d.ls.sessions[req.Member].joined
 	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 || want > t.quota ||
-		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom ||
-		compat.Active(h.Catalog()) < compat.V3 {
+		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom {
 		return false
 	}
 	_, reserved := d.reservedAhead(req.Scope)

@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func TestPullsReserveSeparateRangesOfABacklog(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	b.Cat.Cluster = compat.V3
 	grant := func(m model.MemberID) []call.Range {
 		return must[*call.Granted](b, &call.Grant{Target: target(), Member: m, MaxMessages: 10, Wait: time.Second}).Ranges
 	}
@@ -59,7 +57,6 @@ func TestLeasedRangeIsSplitOnlyWhereItsMessagesDiffer(t *testing.T) {
 // A look-ahead that finds only the busy key must record it, so that the next one reads further.
 func TestLookAheadPassesABacklogLongerThanOneRead(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{KeyOrdered: true})
-	b.Cat.Cluster = compat.V3
 	pull := func() *call.Delivered {
 		r := b.grant("a", 0).Ranges[0]
 		r.To = r.From + 100
@@ -81,7 +78,6 @@ func TestPullsQueueBehindManyRangeReads(t *testing.T) {
 	const each = maxRangeMessages / maxRangeReads
 	b := sharedBench(t, 2, model.SubscriptionSettings{})
 	b.machine().config.MaxMembers = 100
-	b.Cat.Cluster = compat.V3
 	grant := func(i int) *call.Grant {
 		return &call.Grant{Target: target(), Member: model.MemberID(fmt.Sprint("w", i)), MaxMessages: each, Wait: time.Second}
 	}

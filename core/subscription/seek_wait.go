@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -70,7 +69,7 @@ func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *te
 	}
 	w := &d.seekWait
 	for _, mb := range d.st.members {
-		w.holders[mb.joined] = seekHolder{deadline: d.seekDeadline(h, d.ls.sessions[mb.id], t)}
+		w.holders[mb.joined] = seekHolder{deadline: d.seekDeadline(d.ls.sessions[mb.id], t)}
 	}
 	// The messages from before an earlier seek are no longer in the table, but may still be buffered.
 	if holder := earlier.holders[bufferingConsumers]; holder.isAwaited(h.Now()) {
@@ -86,11 +85,11 @@ func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *te
 }
 
 // seekDeadline returns until when a member is awaited, or 0 if it sends no reports as far as this leader knows.
-func (d *sharedDelivery) seekDeadline(h host.Group, s *session, t *terms) model.Mono {
+func (d *sharedDelivery) seekDeadline(s *session, t *terms) model.Mono {
 	switch {
 	case s.reports:
 		return d.seekWait.reportBy
-	case s.inherited && compat.Active(h.Catalog()) >= compat.V5:
+	case s.inherited:
 		// If it has reported only to an earlier leader, its handlers stop when that report is no longer valid.
 		return min(d.seekWait.reportBy, d.m.lead.since.Add(min(t.session, t.ack)))
 	}

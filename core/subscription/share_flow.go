@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file applies package shareflow to the pulls of share consumers. They state their kind from cluster version 7.
+// This file applies package shareflow to the pulls of share consumers.
 
 func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil

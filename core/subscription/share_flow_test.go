@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -14,7 +13,6 @@ var bothPartitions = &call.Scope{Partitions: []model.Partition{0, 1}}
 // shareBench has the share consumers a and b.
 func shareBench(t *testing.T) *bench {
 	b := sharedBench(t, 2, model.SubscriptionSettings{})
-	b.Cat.Cluster = compat.V7
 	for _, m := range []model.MemberID{"a", "b"} {
 		must[*call.Granted](b, &call.Grant{Target: target(), Member: m, MaxMessages: 1, Consumer: call.ConsumerShare,
 			Detached: &call.Detached{Lease: time.Minute}, Scope: bothPartitions})

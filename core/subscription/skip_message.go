@@ -234,8 +234,7 @@ func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.S
 		return
 	}
 	c := &skipMessageCommand{id: st.id, at: place{req.Partition, req.Offset}, cause: causeSkipped,
-		discard: req.Discard, by: req.By, end: req.End}
-	c.isCounted = req.Discard && compat.Active(h.Catalog()) >= compat.V7
+		discard: req.Discard, by: req.By, isCounted: req.Discard, end: req.End}
 	for _, r := range req.Messages.All() {
 		c.messages = append(c.messages, interval{r.From, r.To})
 	}

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +22,6 @@ func (b *bench) wantSkipped(req *call.SkipDelivery, want uint64) {
 func TestRangeSkipPassesOverAcknowledgedMessages(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
 		b := controlBench(t, 1, model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: keyed})
-		b.Cat.Cluster = compat.V7
 		keys := []string{"a", "b", "c", "a", "b", "c"}
 		d := b.draw("a", 0, 3, 6, keys...)
 		b.ackEach("a", d.Generation, 1)
@@ -36,7 +34,6 @@ func TestRangeSkipPassesOverAcknowledgedMessages(t *testing.T) {
 
 func TestSkippedMessagesThatWaitForDeadLettersAreBounded(t *testing.T) {
 	b := controlBench(t, 1, model.SubscriptionSettings{MaxAttempts: 5})
-	b.Cat.Cluster = compat.V7
 	_ = b.fails(rangeSkip(0, call.MaxSkipRange+1, true), model.InvalidArgument, "")
 	b.wantSkipped(rangeSkip(0, call.MaxSkipRange-1, false), call.MaxSkipRange-1)
 	_ = b.fails(rangeSkip(call.MaxSkipRange-1, call.MaxSkipRange+1, false), model.FailedPrecondition, "")
@@ -49,7 +46,6 @@ func TestSkippedMessagesThatWaitForDeadLettersAreBounded(t *testing.T) {
 
 func TestRangeDiscardLeavesADeadLetterThatIsUnderWay(t *testing.T) {
 	c := newCemetery(t, 5)
-	c.Cat.Cluster = compat.V7
 	c.down[deadGroup] = true
 	c.wantSkipped(rangeSkip(0, 3, false), 3)
 	c.serve()

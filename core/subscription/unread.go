@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
@@ -63,12 +62,12 @@ func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
 }
 
 // hasShortLeases reports whether a client's leases last for receipt.ShortLease until it extends them.
-func (d *sharedDelivery) hasShortLeases(h host.Group, client *streamClient) bool {
+func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false
 	}
 	isExactlyOnce := d.st.exactlyOnce.on || d.ls.settings.ExactlyOnce == model.On
-	return !isExactlyOnce && call.RenewsUnread(client.stream, compat.Active(h.Catalog()))
+	return !isExactlyOnce
 }
 
 // noteSettled takes an ack or a nack of a lease.
@@ -86,9 +85,9 @@ func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (h
 	}
 	c.outcomes.read(delivery)
 	wasClosed := c.client.Room(h.Now()) == 0
-	wasShort := d.hasShortLeases(h, c.client)
+	wasShort := d.hasShortLeases(c.client)
 	c.client.Extended(h.Now(), delivery)
-	if !wasShort && d.hasShortLeases(h, c.client) {
+	if !wasShort && d.hasShortLeases(c.client) {
 		for p := range d.st.partitions {
 			part := d.noted(model.Partition(p))
 			part.notes.timers.Shorten(&part.leases, session, h.Now().Add(receipt.ShortLease))

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -417,7 +416,6 @@ func TestAFailingStreamYieldsRetriesInAShareGroupsSubscription(t *testing.T) {
 
 func TestANewLeaderKeepsALastAttemptFromABusyStream(t *testing.T) {
 	busy := newStream(t, model.SubscriptionSettings{MaxAttempts: 2})
-	busy.Cat.Cluster = compat.V7
 	busy.stated = call.ConsumerPubSubStream
 	other := &testStream{bench: busy.bench, member: "b", stated: busy.stated}
 	running := busy.take(1)

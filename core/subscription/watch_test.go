@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 )
 
 func TestWatchEndsWhenALaterNackIsDue(t *testing.T) {
-	inBothModes(t, compat.V2, func(b *bench, d *call.Delivered) {
+	inBothModes(t, func(b *bench, d *call.Delivered) {
 		b.draw("a", 1, 1, 1)
 		g := b.grant("a", 2)
 		watch := []group.Ref{b.Call(&call.WatchGrant{Target: target(), Member: "a", Generation: g.Generation,

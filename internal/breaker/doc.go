@@ -22,6 +22,6 @@
 //
 //   - Between two successes, failures and the breaker together dead-letter at most Budget messages.
 //   - While the breaker is open, no failure uses an attempt, and there are at most five probes a second.
-//   - From cluster version 7, no failure uses an attempt while State.Tripping holds either, which includes a search.
+//   - No failure uses an attempt while State.Tripping holds either, which includes a search.
 //   - Only a probe's success closes the breaker. Older deliveries may have succeeded before the outage began.
 package breaker

@@ -1,5 +1,5 @@
 // Package receipt follows how far the client of a Pub/Sub stream has read. The coordinator's leader has one Tracker for
-// each such member, because a client's acks and extensions can arrive at any node. From cluster version 7, the next
+// each such member, because a client's acks and extensions can arrive at any node. The next
 // leader learns whether the client extends its leases. Nothing else here is replicated.
 //
 // A stream is read in order, so an ack, nack or extension of one delivery shows that the client has read all earlier

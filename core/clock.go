@@ -149,5 +149,5 @@ func (m *member) MedianWall() model.Wall {
 	return median
 }
 
-// LastForwardStep implements group.StepWatcher.
+// LastForwardStep implements group.Host.
 func (m *member) LastForwardStep() model.Wall { return max(m.s.clock.LastForward(), m.s.clock.aheadAt) }

@@ -144,7 +144,7 @@ func (h *heartbeats) cutFrom(n model.NodeID) []model.NodeID {
 	return nil
 }
 
-// CutLinks implements host.Node.
+// CutLinks implements gateway.Host.
 func (h gateHost) CutLinks() (links []call.Link) {
 	for _, n := range h.Catalog().Nodes() {
 		for _, other := range h.s.heartbeats.cutFrom(n.ID) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -97,7 +99,7 @@ func (s *Shard) followGroups(ids []model.GroupID) {
 }
 
 // followMember passes a replica its group's definition. It returns false if the replica must be dropped.
-func (s *Shard) followMember(cat model.Catalog, m *member) bool {
+func (s *Shard) followMember(cat call.Catalog, m *member) bool {
 	g, exists := cat.Group(m.id)
 	if !exists {
 		return false

@@ -2,7 +2,7 @@ package core
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -13,7 +13,7 @@ import (
 // gateHost is the shard as its gateway sees it.
 type gateHost struct{ s *Shard }
 
-var _ host.Node = gateHost{}
+var _ gateway.Host = gateHost{}
 
 // Now implements gateway.Host.
 func (h gateHost) Now() model.Mono { return h.s.now.Mono }
@@ -25,7 +25,7 @@ func (h gateHost) Self() model.NodeID { return h.s.cfg.Self }
 func (h gateHost) Rand() uint64 { return h.s.random() }
 
 // Catalog implements gateway.Host.
-func (h gateHost) Catalog() model.Catalog { return h.s.Catalog() }
+func (h gateHost) Catalog() call.Catalog { return h.s.Catalog() }
 
 // Leader implements gateway.Host.
 func (h gateHost) Leader(g model.GroupID) (model.NodeID, bool) {
@@ -121,13 +121,13 @@ func (h gateHost) Responsive(n model.NodeID) bool {
 	return n == h.s.cfg.Self || h.s.peers.responsive(h.s.peers.get(n))
 }
 
-// Submit implements host.Node.
+// Submit implements gateway.Host.
 func (h gateHost) Submit(j *work.Job) { h.s.work.Submit(j) }
 
-// Watermarks implements host.Node.
+// Watermarks implements gateway.Host.
 func (h gateHost) Watermarks() *watch.Table { return &h.s.watermarks }
 
-// HasReplica implements host.Node.
+// HasReplica implements gateway.Host.
 func (h gateHost) HasReplica(g model.GroupID) bool { return h.s.byGroup[g] != nil }
 
 // Respond implements watch.ServerHost.

@@ -15,5 +15,5 @@ func (s *Shard) GroupLosses(f func(group string, losses call.LostMessages)) {
 	}
 }
 
-// LocalLogStart implements host.Group.
+// LocalLogStart implements group.Host.
 func (m *member) LocalLogStart(g model.GroupID) model.Offset { return m.s.watermarks.Replica(g).Start }

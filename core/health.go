@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -84,7 +86,7 @@ func (s *Shard) Health() (h Health) {
 		}
 		return h
 	}
-	h.CaughtUp = s.CaughtUp() && compat.Recorded(catalog) >= compat.Floor
+	h.CaughtUp = s.CaughtUp() && catalog.ClusterVersion() >= compat.Floor
 	h.AwaitsStore = s.awaitsStore()
 	h.MetadataLeader, _ = gateHost{s}.Leader(model.MetaGroup)
 	scan := healthScan{s: s, firstUp: s.cfg.Self, lag: map[model.NodeID]uint64{},
@@ -143,7 +145,7 @@ func (c *healthScan) mayMissLeader(g *model.Group) bool {
 	return slices.ContainsFunc(g.Replicas, isCutOff) && g.GoesOnWithout(0, isOther)
 }
 
-func (c *healthScan) group(catalog model.Catalog, g *model.Group) GroupHealth {
+func (c *healthScan) group(catalog call.Catalog, g *model.Group) GroupHealth {
 	h := GroupHealth{ID: g.ID, Kind: g.Kind, Partition: g.Partition}
 	wanted := 0
 	for _, r := range g.Replicas {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/boots"
@@ -192,7 +194,7 @@ func (r *Recovered) directory() compat.Directory {
 }
 
 // newestCatalog returns the catalog at the end of the metadata log, or the cluster's first if there is no such log.
-func (l *Loaded) newestCatalog() model.Catalog {
+func (l *Loaded) newestCatalog() call.Catalog {
 	if stored, err := l.Metadata(); err == nil {
 		return stored.Catalog
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
@@ -69,7 +69,7 @@ type member struct {
 type appendAck struct{ term, index uint64 }
 
 var (
-	_ host.Group      = (*member)(nil)
+	_ group.Host      = (*member)(nil)
 	_ snapshotDecoder = (*meta.Machine)(nil)
 	_ coordinator     = (*subscription.Machine)(nil)
 	_ clockRecorder   = (*partition.Machine)(nil)
@@ -77,7 +77,7 @@ var (
 
 // machine is the state machine of any group.
 type machine interface {
-	group.Machine
+	recovery.Machine
 	Audit(a *audit.Report)
 }
 
@@ -88,7 +88,6 @@ type coordinator interface {
 	snapshotDecoder
 	clockRecorder
 	SubscriptionsChanged(h group.Host, ids []model.SubscriptionID)
-	BackupState() []byte
 	DeadLettersWaiting(h group.Host) int
 	CountDeadLetters(counts *subscription.DeadLetterCounts)
 	CountLimits(h group.Host, counts *subscription.LimitCounts)
@@ -294,10 +293,10 @@ func (m *member) Propose(data []byte) bool {
 	return !m.s.journal.full(len(data)) && m.r.Propose(data)
 }
 
-// Probe implements group.Prober.
+// Probe implements group.Host.
 func (m *member) Probe(p probe.Point) { m.s.cfg.Probe.Hit(p) }
 
-// Note implements group.Noter.
+// Note implements group.Host.
 func (m *member) Note(text string) { m.s.note("%s", text) }
 
 // Reply implements group.Host.
@@ -325,7 +324,7 @@ func (m *member) Ask(id uint64, g model.GroupID, req call.Request) {
 }
 
 // Catalog implements group.Host.
-func (m *member) Catalog() model.Catalog { return m.s.meta.Catalog() }
+func (m *member) Catalog() call.Catalog { return m.s.meta.Catalog() }
 
 // Leading implements group.Host.
 func (m *member) Leading() bool { return m.r != nil && m.r.Leading() }
@@ -365,13 +364,13 @@ func (m *member) ReadAt(id uint64, at model.Wall) {
 	m.s.reader.read(storedRead{member: m, id: id, byTime: true, at: at})
 }
 
-// Exhausted implements host.Group.
+// Exhausted implements group.Host.
 func (m *member) Exhausted() bool { return m.s.work.Exhausted() }
 
-// Backlogged implements host.Group.
+// Backlogged implements group.Host.
 func (m *member) Backlogged(f work.Flow) bool { return m.s.work.Backlogged(f) }
 
-// Submit implements host.Group. Removing the replica cancels its jobs.
+// Submit implements group.Host. Removing the replica cancels its jobs.
 func (m *member) Submit(j *work.Job) {
 	done, canceled := j.Done, j.Canceled
 	j.Canceled = func() bool { return m.gone || canceled() }
@@ -382,10 +381,10 @@ func (m *member) Submit(j *work.Job) {
 	m.s.work.Submit(j)
 }
 
-// Info implements host.Group.
+// Info implements group.Host.
 func (m *member) Info(text string) { m.s.info("%s", text) }
 
-// PartlyRead implements host.Group.
+// PartlyRead implements group.Host.
 func (m *member) PartlyRead() *nodelimit.PartlyRead { return &m.s.partlyRead }
 
 // CachedBytes implements nodelimit.Cached. A partition's batches are the very bytes of

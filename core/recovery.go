@@ -39,7 +39,7 @@ func (h recoveryHost) Groups() []model.GroupID  { return h.s.Replicas() }
 func (h recoveryHost) Store() *tier.Service     { return h.s.tiering.service }
 func (h recoveryHost) Warn(text string)         { h.s.note("%s", text) }
 
-// Contact implements host.Node.
+// Contact implements gateway.Host.
 func (h gateHost) Contact(n model.NodeID) call.Contact {
 	s := h.s
 	if n == s.cfg.Self {
@@ -145,7 +145,7 @@ func (h recoveryHost) replyLater(o origin) func(call.Response, *model.Error) {
 	}
 }
 
-// Recover implements host.Node.
+// Recover implements gateway.Host.
 func (h gateHost) Recover(req *call.RecoverCluster, isWaiting func() bool,
 	reply func(*call.RecoveryStatus, *model.Error)) {
 	h.s.recovery.Recover(req, isWaiting, reply)
@@ -195,9 +195,9 @@ func (h recoveryHost) tellLost(p *peer, to model.Incarnation, items *wire.Codec)
 // survivor implements recovery.Replica.
 type survivor struct{ m *member }
 
-func (v survivor) Raft() *replica.Replica    { return v.m.r }
-func (v survivor) Host() group.Host          { return v.m }
-func (v survivor) NewMachine() group.Machine { return v.m.s.blank(v.m.g.group) }
+func (v survivor) Raft() *replica.Replica       { return v.m.r }
+func (v survivor) Host() group.Host             { return v.m }
+func (v survivor) NewMachine() recovery.Machine { return v.m.s.blank(v.m.g.group) }
 
 func (v survivor) Files() (emptiedAt model.Offset, copying bool) {
 	m := v.m
@@ -267,7 +267,7 @@ type StoredMetadata struct {
 	// Of two nodes, the one with the higher Term has the newer log, and then the one with the higher Index.
 	Term, Index uint64
 	LastChange  model.Wall
-	Catalog     model.Catalog
+	Catalog     call.Catalog
 }
 
 // Metadata returns an error if the node cannot recover the metadata.
@@ -277,7 +277,7 @@ func (l *Loaded) Metadata() (StoredMetadata, error) {
 		return StoredMetadata{}, errors.New("the directory has no cluster metadata")
 	}
 	_, last := g.loader.Indexes()
-	replayed, _, _ := l.Replay(model.MetaGroup, last, Limits{}, &offlineHost{})
+	replayed, _, _ := l.Replay(model.MetaGroup, last, Limits{}, &group.Offline{})
 	m, ok := replayed.(*meta.Machine)
 	if !ok || last == 0 {
 		return StoredMetadata{}, errors.New("the directory has no complete copy of the cluster metadata")

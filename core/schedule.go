@@ -13,7 +13,7 @@ import (
 // This file is the shard's part in scheduled messages. Their time is the median of the nodes' clocks,
 // so a minority of wrong clocks has no effect. Every doubt is resolved toward a later release.
 
-// ClusterTime implements host.Group.
+// ClusterTime implements group.Host.
 func (m *member) ClusterTime() (model.Wall, bool) {
 	c := &m.s.clock
 	skews := append(c.peers.skews(), time.Duration(c.Steady(c.now)-c.now.Wall))
@@ -22,7 +22,7 @@ func (m *member) ClusterTime() (model.Wall, bool) {
 	return c.now.Wall + model.Wall(skews[(len(skews)-1)/2]), known
 }
 
-// DelayStart implements host.Node.
+// DelayStart implements gateway.Host.
 func (h gateHost) DelayStart() (model.Wall, bool) {
 	c := &h.s.clock
 	skews := append(c.peers.skews(), max(0, time.Duration(c.Steady(c.now)-c.now.Wall)))
@@ -34,11 +34,11 @@ func (h gateHost) DelayStart() (model.Wall, bool) {
 	return c.now.Wall + model.Wall(skew), len(skews) > 2 || len(c.peers.all) == 0
 }
 
-// Scheduling implements host.Group.
+// Scheduling implements group.Host.
 func (m *member) Scheduling() *nodelimit.Scheduling { return &m.s.scheduling }
 
-// Call implements host.Group.
-func (m *member) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+// AskThen implements group.Host.
+func (m *member) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	m.s.startAsk(groupAsk{then: func(resp call.Response, err *model.Error) {
 		if !m.gone {
 			then(resp, err)

@@ -102,7 +102,7 @@ func (s *Shard) refusesBatch(m *member, b []byte) func(model.NodeID) bool {
 }
 
 // sentByStaging reports whether a batch for a topic comes from the log of that topic's scheduled messages.
-func sentByStaging(c model.Catalog, t *model.Topic, b []byte) bool {
+func sentByStaging(c call.Catalog, t *model.Topic, b []byte) bool {
 	v, err := batch.ParseHeader(b)
 	if err != nil {
 		return false
@@ -312,7 +312,7 @@ func (m *member) checkDestinations(t *call.Transfer) *model.Error {
 	return nil
 }
 
-// ReserveDisk implements host.Group. Whether a disk is low is for the batches' destinations to decide.
+// ReserveDisk implements group.Host. Whether a disk is low is for the batches' destinations to decide.
 func (m *member) ReserveDisk(batchBytes int) *model.Error {
 	return m.s.reserveBatch(m, batchBytes, noNode)
 }

@@ -121,7 +121,7 @@ func TestTheBatchesOfACommandNeedDiskSpace(t *testing.T) {
 		transfer := &call.Transfer{Offsets: []model.Offset{0},
 			Batches: []call.Outgoing{{Topic: m.g.group.Topic, Batch: large}}}
 		var refusal *model.Error
-		m.Call(firstPartition, transfer, func(_ call.Response, err *model.Error) { refusal = err })
+		m.AskThen(firstPartition, transfer, func(_ call.Response, err *model.Error) { refusal = err })
 		r.run(time.Second)
 
 		isRefused := refusal != nil && refusal.Reason == model.ReasonDiskFull

@@ -79,17 +79,6 @@ func storedChunks(p *partition.Machine) (stored []StoredChunk) {
 	return stored
 }
 
-// offlineHost implements the part of group.Host that Apply uses on a follower.
-type offlineHost struct {
-	group.Host
-	batches []batch.View
-}
-
-func (*offlineHost) Leading() bool            { return false }
-func (*offlineHost) SegmentRoll(model.Offset) {}
-func (*offlineHost) SegmentDrop(model.Offset) {}
-func (h *offlineHost) SegmentAppend(b []byte) { h.batches = append(h.batches, b) }
-
 // Replay makes a group's machine of what the folder holds, as a restart would:
 // its checkpoint, then the entries up to and with upto. It says whose replica it
 // is. False: there is no such group, or its log does not reach from one to the other.
@@ -125,7 +114,7 @@ func (l *Loaded) Topics() (topics []*model.Topic, _ error) {
 	committed, last := g.loader.Indexes()
 	names := map[string]bool{}
 	for _, upto := range []uint64{last, committed} {
-		m, _, ok := l.Replay(model.MetaGroup, upto, Limits{}, &offlineHost{})
+		m, _, ok := l.Replay(model.MetaGroup, upto, Limits{}, &group.Offline{})
 		if !ok {
 			return nil, errors.New("cannot replay the cluster metadata")
 		}
@@ -148,9 +137,9 @@ func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
 	if err != nil {
 		return nil, err
 	}
-	var host offlineHost
+	var host group.Offline
 	committed, last := g.loader.Indexes()
-	atCommit, _, _ := l.Replay(id, committed, Limits{}, &offlineHost{})
+	atCommit, _, _ := l.Replay(id, committed, Limits{}, &group.Offline{})
 	atEnd, _, _ := l.Replay(id, last, Limits{}, &host)
 	p, ok := atCommit.(*partition.Machine)
 	if !ok {
@@ -158,7 +147,11 @@ func (l *Loaded) Partition(id model.GroupID) (*StoredPartition, error) {
 	}
 	// The latest index names the chunks that are most likely still on disk. Its steps are valid even if uncommitted.
 	end := atEnd.(*partition.Machine)
+	var journal []batch.View
+	for _, b := range host.Batches {
+		journal = append(journal, b)
+	}
 	return &StoredPartition{LogStart: p.LogStart(), LocalStart: p.LocalStart(), ReadStart: end.ReadStart(),
-		Committed: p.Next(), End: end.Next(), Segments: mark, Journal: host.batches, Chunks: storedChunks(end),
+		Committed: p.Next(), End: end.Next(), Segments: mark, Journal: journal, Chunks: storedChunks(end),
 		outbox: end.Outbox()}, nil
 }

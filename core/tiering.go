@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -113,7 +114,7 @@ func (t *tiering) maintain(m *member) {
 	if m.backup == nil {
 		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: backupGroup{m}}
 		if m.id == model.MetaGroup {
-			t.restorer = &backup.Restorer{Writer: m.backup, Ask: t.ask}
+			t.restorer = &backup.Restorer{Writer: m.backup, Metadata: s.meta.RestoreState(), Ask: t.ask}
 		}
 	}
 	if m.backup.Maintain(); m.id == model.MetaGroup {
@@ -180,16 +181,16 @@ func (m *member) Tier() *tier.Service { return m.s.tiering.service }
 // SegmentSkip is called by a partition that imports a backup.
 func (m *member) SegmentSkip(to model.Offset) { m.s.emit(SegmentSkip{m.id, to}) }
 
-// Backup implements host.Group.
-func (m *member) Backup() host.BackupProgress {
-	p := host.BackupProgress{Applied: m.r.Applied()}
+// Backup implements group.Host.
+func (m *member) Backup() group.BackupProgress {
+	p := group.BackupProgress{Applied: m.r.Applied()}
 	if m.backup != nil {
 		p.Covered, p.End = m.backup.Covered, m.backup.End
 	}
 	return p
 }
 
-// Compactions implements host.Group.
+// Compactions implements group.Host.
 func (m *member) Compactions() *int { return &m.s.compactions }
 
 // backupGroup implements backup.Group.

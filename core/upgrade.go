@@ -32,7 +32,7 @@ func (s *Shard) prepareUpgrade(v compat.Version) {
 // finalizeUpgrade has the metadata leader raise the cluster version once every node is prepared.
 func (s *Shard) finalizeUpgrade(m *member) {
 	target := s.upgrade.Advertisement().Prepared
-	if m.id != model.MetaGroup || !m.r.Leading() || target <= compat.Recorded(s.Catalog()) || s.now.Mono < s.finalizeAt {
+	if m.id != model.MetaGroup || !m.r.Leading() || target <= s.Catalog().ClusterVersion() || s.now.Mono < s.finalizeAt {
 		return
 	}
 	for _, n := range s.Nodes() {

@@ -42,7 +42,7 @@ func (s *Shard) Replicas() []model.GroupID {
 }
 
 // Catalog is the cluster's map as applied here; nil before the founding.
-func (s *Shard) Catalog() model.Catalog {
+func (s *Shard) Catalog() call.Catalog {
 	if s.meta == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *Shard) Catalog() model.Catalog {
 
 // Ready says that this node knows a leader of the meta group, and that the cluster version has reached the floor.
 func (s *Shard) Ready() bool {
-	return s.knowsMetaLeader() && compat.Recorded(s.Catalog()) >= compat.Floor
+	return s.knowsMetaLeader() && s.Catalog().ClusterVersion() >= compat.Floor
 }
 
 func (s *Shard) knowsMetaLeader() bool {
@@ -134,7 +134,7 @@ func (s *Shard) Load() Load {
 	l.PiecesSent = s.peers.piecesSent
 	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
 	if s.meta != nil {
-		l.ClusterVersion = compat.Recorded(s.Catalog())
+		l.ClusterVersion = s.Catalog().ClusterVersion()
 		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()
 		l.ProducerNames = s.meta.ProducerNames()
 	}

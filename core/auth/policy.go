@@ -75,14 +75,6 @@ type Policy struct {
 	Suspended bool
 }
 
-// PolicyOf returns the policy of a catalog, which may be nil.
-func PolicyOf(c model.Catalog) Policy {
-	if c, ok := c.(interface{ Policy() Policy }); ok {
-		return c.Policy()
-	}
-	return Policy{}
-}
-
 func (p Policy) findToken(id string) (int, bool) {
 	return slices.BinarySearchFunc(p.Tokens, id, func(t Token, id string) int { return cmp.Compare(t.Hash.ID(), id) })
 }

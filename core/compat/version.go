@@ -40,17 +40,6 @@ func Latest() Version { return V8 }
 // Runs reports whether this release can run a cluster at version v.
 func (v Version) Runs() bool { return Floor <= v && v <= Latest() }
 
-// Active is the version at which a node acts.
-func Active(c model.Catalog) Version { return max(Recorded(c), Floor) }
-
-// Recorded returns the cluster version in a catalog.
-func Recorded(c model.Catalog) Version {
-	if v, ok := c.(interface{ ClusterVersion() Version }); ok {
-		return v.ClusterVersion()
-	}
-	return V1
-}
-
 // Feature is something that a client can request only from a certain cluster version on.
 // The zero value is available in every version.
 type Feature struct {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -44,19 +43,13 @@ func (m *Machine) RecordLogStart(h group.Host, req *call.AnnounceLogStart) (prop
 // recordJumps precedes a commit. One that jumps over deleted messages can overtake the partition's announcement, for
 // example after an election, and would then hide the loss. This node's replica of the partition may know of it.
 func (m *Machine) recordJumps(h group.Host, g *consumerGroup, req *call.CommitOffsets) {
-	node, ok := h.(interface {
-		LocalLogStart(model.GroupID) model.Offset
-	})
-	if !ok || compat.Active(h.Catalog()) < compat.V7 {
-		return
-	}
 	for i := range req.Offsets {
 		id := idOf(&req.Offsets[i])
 		topic, exists := h.Catalog().TopicByID(id.topic)
 		if !exists || int(id.partition) >= len(topic.Partitions) {
 			continue
 		}
-		start := logStart{id, node.LocalLogStart(topic.Partitions[id.partition])}
+		start := logStart{id, h.LocalLogStart(topic.Partitions[id.partition])}
 		if g.isNews(start) && g.storedOffset(id).Offset < int64(start.offset) {
 			m.propose(h, &command{kind: kindPrune, logStart: start}) // if raft drops it, it drops the commit too
 		}

@@ -115,7 +115,7 @@ func (g *consumerGroup) classicTopics() []string {
 }
 
 // lookUpClassicTopics returns what convertToConsumers needs. A topic that does not exist has the ID 0.
-func (g *consumerGroup) lookUpClassicTopics(catalog model.Catalog) (topics []namedTopic) {
+func (g *consumerGroup) lookUpClassicTopics(catalog call.Catalog) (topics []namedTopic) {
 	for _, name := range g.classicTopics() {
 		found := namedTopic{name: name}
 		if t, exists := catalog.Topic(name); exists {

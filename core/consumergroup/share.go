@@ -70,7 +70,7 @@ func (g *consumerGroup) shareHeartbeat(req *call.ConsumerHeartbeat, l limits) *m
 }
 
 // checkCatalog refuses a heartbeat while the leader's catalog could lack one of the member's topics.
-func checkCatalog(catalog model.Catalog, mapVersion uint64) *model.Error {
+func checkCatalog(catalog call.Catalog, mapVersion uint64) *model.Error {
 	if catalog.Version() >= mapVersion {
 		return nil
 	}
@@ -79,7 +79,7 @@ func checkCatalog(catalog model.Catalog, mapVersion uint64) *model.Error {
 }
 
 // ShareAssignment returns the partitions of a share group's member, by topic ID.
-func ShareAssignment(catalog model.Catalog, topics []string) (assigned []call.TopicPartitions) {
+func ShareAssignment(catalog call.Catalog, topics []string) (assigned []call.TopicPartitions) {
 	for _, name := range topics {
 		t, exists := catalog.Topic(name)
 		if !exists || t.Detached || t.IsHidden() {
@@ -99,7 +99,7 @@ func ShareAssignment(catalog model.Catalog, topics []string) (assigned []call.To
 
 // shareResponse always has the partitions, so the group need not remember which ones a member has heard of.
 // mapVersion is that of the state.
-func shareResponse(catalog model.Catalog, c *consumerState, mapVersion uint64) (call.Response, *model.Error) {
+func shareResponse(catalog call.Catalog, c *consumerState, mapVersion uint64) (call.Response, *model.Error) {
 	assigned := ShareAssignment(catalog, c.subscription.Topics)
 	// A node that has just started can lead before it knows a topic that an earlier leader has assigned.
 	if err := checkCatalog(catalog, mapVersion); err != nil && len(assigned) < len(c.subscription.Topics) {

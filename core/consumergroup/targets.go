@@ -68,9 +68,9 @@ func (p *planner) record(now model.Mono, refusal *model.Error) {
 
 // needsPlan reports whether the group's assignment may be out of date. After a change of the catalog, the timer that
 // looks for deleted topics leads here too.
-func (g *consumerGroup) needsPlan(catalog model.Catalog) bool {
+func (g *consumerGroup) needsPlan(catalog call.Catalog) bool {
 	hasConsumers := g.Type == call.GroupConsumer && len(g.members) > 0
-	return hasConsumers && (g.State == call.GroupAssigning || g.planner.checked != model.DefinitionsVersion(catalog))
+	return hasConsumers && (g.State == call.GroupAssigning || g.planner.checked != catalog.DefinitionsVersion())
 }
 
 // proposePlan proposes a new assignment if the group needs one.
@@ -97,7 +97,7 @@ func (m *Machine) proposePlan(h group.Host, g *consumerGroup, budget *int) {
 		return
 	}
 	if g.State != call.GroupAssigning && assignment.Fingerprint(topics) == g.fingerprint {
-		p.checked, p.refusal = model.DefinitionsVersion(catalog), nil
+		p.checked, p.refusal = catalog.DefinitionsVersion(), nil
 		return
 	}
 	next := g.computePlan(topics, budget)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -133,7 +132,7 @@ func (g *Gateway) describePartition(st *call.PartitionStatus, p model.Partition,
 		st.AtRisk = st.AtRisk && old.Node == gr.Change.Add.Node || len(gr.Replicas) < int(t.Settings.Replicas)
 	}
 	st.AtRisk = st.AtRisk || gr.Lost(cat.Nodes())
-	st.LacksSpace = lacksSpace(g.h, g.node, gr)
+	st.LacksSpace = lacksSpace(g.h, gr)
 	for _, r := range gr.Replicas {
 		st.Replicas = append(st.Replicas, r.Node)
 		st.AtRisk = st.AtRisk || !g.serves(r.Node) || g.h.DiskLow(r.Node)
@@ -265,11 +264,11 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 		g.reply(rq, out, nil)
 		return
 	}
-	out.MapVersion, out.ClusterVersion = cat.Version(), compat.Recorded(cat)
-	out.CutLinks = g.node.CutLinks()
+	out.MapVersion, out.ClusterVersion = cat.Version(), cat.ClusterVersion()
+	out.CutLinks = g.h.CutLinks()
 	for _, n := range cat.Nodes() {
-		supported, prepared := g.node.Versions(n)
-		contact := g.node.Contact(n.ID)
+		supported, prepared := g.h.Versions(n)
+		contact := g.h.Contact(n.ID)
 		out.Nodes = append(out.Nodes, call.NodeStatus{Node: *n, Reachable: g.serves(n.ID),
 			DiskLow: g.h.DiskLow(n.ID), SupportedVersion: supported, PreparedVersion: prepared,
 			SignOfLife: contact.Sign, OtherDirectory: contact.Disk != 0 && contact.Disk != n.Disk})
@@ -284,12 +283,12 @@ func (g *Gateway) getCluster(rq *request, c *call.GetCluster) {
 	} else if gr, ok := cat.Group(c.Group); ok {
 		groups = []*model.Group{gr}
 		// A local replica that knows no leader overrides the cached one, which may be long gone.
-		if leader, isKnown := g.h.Leader(gr.ID); isKnown || g.node.HasReplica(gr.ID) {
+		if leader, isKnown := g.h.Leader(gr.ID); isKnown || g.h.HasReplica(gr.ID) {
 			local[gr.ID] = call.GroupStatus{Leader: leader}
 		}
 	}
 	for _, gr := range groups {
-		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID], LacksSpace: lacksSpace(g.h, g.node, gr)}
+		st := call.GroupStatus{Group: *gr, Leader: g.leaders[gr.ID], LacksSpace: lacksSpace(g.h, gr)}
 		if l, ok := local[gr.ID]; ok {
 			st.Leader, st.Term, st.Complete = l.Leader, l.Term, l.Complete
 		}

@@ -39,7 +39,7 @@ func skipMessage(g *Gateway, rq *request, c *call.SkipMessage) {
 		g.reply(rq, nil, model.Invalid("range", "ends at offset %d, before its first offset %d", c.End-1, c.Offset))
 		return
 	}
-	look := func(catalog model.Catalog) (subscribed, *model.Error) {
+	look := func(catalog call.Catalog) (subscribed, *model.Error) {
 		names := partitionsOf("partition", []call.PartitionOffset{c.PartitionOffset})
 		found, err := lookSubscription(c.Subscription, names)(catalog)
 		if err == nil && rq.guard != nil {
@@ -167,7 +167,7 @@ func (s skip) send(messages []call.Range) {
 	})
 }
 
-func checkDeadLetterTopic(catalog model.Catalog, s *model.Subscription) *model.Error {
+func checkDeadLetterTopic(catalog call.Catalog, s *model.Subscription) *model.Error {
 	if s.Settings.DeadLetterTopic == "" {
 		return model.Errorf(model.FailedPrecondition,
 			"subscription %s has no dead-letter topic; set one, or pass discard to drop the message", s.Ref())

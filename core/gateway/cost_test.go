@@ -13,7 +13,7 @@ import (
 
 // listingCatalog counts how often all topics are listed.
 type listingCatalog struct {
-	model.Catalog
+	call.Catalog
 	listings *int
 }
 
@@ -27,7 +27,7 @@ type listingHost struct {
 	listings int
 }
 
-func (h *listingHost) Catalog() model.Catalog { return listingCatalog{h.fake.Catalog(), &h.listings} }
+func (h *listingHost) Catalog() call.Catalog { return listingCatalog{h.fake.Catalog(), &h.listings} }
 
 func TestLocatingAMissingTopicSearchesForNoSimilarName(t *testing.T) {
 	h := &listingHost{fake: newFake(t)}

@@ -25,6 +25,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -35,7 +38,7 @@ type Host interface {
 	Self() model.NodeID
 	Rand() uint64
 	// Catalog is nil until this node is part of a founded cluster.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// Leader names a group's leader as far as a replica here knows it.
 	Leader(g model.GroupID) (model.NodeID, bool)
 	// Holds says whether a replica here has what a read asks for, as its leader would
@@ -59,6 +62,32 @@ type Host interface {
 	DiskLow(n model.NodeID) bool
 	// Status describes the groups that have a replica here.
 	Status() []call.GroupStatus
+
+	// Submit runs a job outside the step.
+	Submit(j *work.Job)
+	// InTransit reports whether data to or from a responsive node may still arrive. The first
+	// call for a transfer sets *mark, which starts at 0.
+	InTransit(n model.NodeID, mark *uint64) bool
+	// Responsive reports whether packets get to a node and back.
+	Responsive(n model.NodeID) bool
+	// Versions returns what a node advertised, or zeros if that is unknown.
+	Versions(n *model.Node) (supported, prepared compat.Version)
+	// Ping reports whether a node was heard after the given time, and otherwise asks it to respond.
+	Ping(n model.NodeID, since model.Mono) bool
+	// PrepareUpgrade starts an upgrade, which then continues without the gateway.
+	PrepareUpgrade(v compat.Version)
+	// DelayStart returns the time from which the delay of a scheduled message counts, and whether it is known.
+	DelayStart() (model.Wall, bool)
+	// Watermarks returns the bounds of the node's partitions.
+	Watermarks() *watch.Table
+	// HasReplica reports whether the node runs a replica of a group.
+	HasReplica(g model.GroupID) bool
+	// Recover serves a RecoverCluster that names lost nodes, and calls reply once unless isWaiting turns false.
+	Recover(req *call.RecoverCluster, isWaiting func() bool, reply func(*call.RecoveryStatus, *model.Error))
+	// Contact returns the evidence that a node runs.
+	Contact(n model.NodeID) call.Contact
+	// CutLinks returns the pairs of running nodes that cannot reach each other.
+	CutLinks() []call.Link
 }
 
 // Config is what a gateway is made with.

@@ -36,7 +36,7 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 	var batches []encodedBatch
 	var err *model.Error
 	topic, keyless := *t, g.keyless(t)
-	g.node.Submit(&work.Job{
+	g.h.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
 		Run: func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
 		Done: func() {
@@ -97,7 +97,7 @@ func (g *Gateway) checkMessageSizes(rq *request, v batch.View, t *model.Topic, t
 	}
 	var err *model.Error
 	unpack := g.cfg.Unpack
-	g.node.Submit(&work.Job{
+	g.h.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
 		Run:    func() { err = v.CheckSizes("batch", limit, unpack) },
@@ -144,7 +144,7 @@ func (g *Gateway) verify(rq *request, c *call.PublishBatch, t *model.Topic, then
 	var times batch.StampFlags
 	var err error
 	unpack := g.cfg.Unpack
-	g.node.Submit(&work.Job{
+	g.h.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
 		Run:    func() { times, err = v.VerifyTimes(unpack) },

@@ -75,7 +75,7 @@ func (f *fake) Now() model.Mono        { return f.now }
 func (f *fake) Self() model.NodeID     { return "a" }
 func (f *fake) Rand() uint64           { return 0 }
 func (f *fake) Up(n model.NodeID) bool { return !f.down[n] }
-func (f *fake) Catalog() model.Catalog {
+func (f *fake) Catalog() call.Catalog {
 	if f.none {
 		return nil
 	}

@@ -27,7 +27,7 @@ func (g *Gateway) refresh(rq *request, then func(*model.Error)) {
 }
 
 // find runs then with what look finds, in the catalog as it is or in a fresh one.
-func find[T any](g *Gateway, rq *request, look func(model.Catalog) (T, *model.Error), then func(T)) {
+func find[T any](g *Gateway, rq *request, look func(call.Catalog) (T, *model.Error), then func(T)) {
 	if v, err := look(g.h.Catalog()); err == nil && !g.cfg.Choice.Rare(choice.CatalogFetched) {
 		then(v)
 		return
@@ -37,7 +37,7 @@ func find[T any](g *Gateway, rq *request, look func(model.Catalog) (T, *model.Er
 
 // fresh runs then with what look finds in a fresh catalog; an error of look's is
 // the request's answer.
-func fresh[T any](g *Gateway, rq *request, look func(model.Catalog) (T, *model.Error), then func(T)) {
+func fresh[T any](g *Gateway, rq *request, look func(call.Catalog) (T, *model.Error), then func(T)) {
 	g.refresh(rq, func(err *model.Error) {
 		if err != nil {
 			g.reply(rq, nil, err)
@@ -85,13 +85,13 @@ func highestOf(field string, parts []model.Partition) named {
 }
 
 // lookTopic looks for a topic that has the partitions.
-func lookTopic(name string, n named) func(model.Catalog) (*model.Topic, *model.Error) {
+func lookTopic(name string, n named) func(call.Catalog) (*model.Topic, *model.Error) {
 	return lookTopicWithID(name, 0, n)
 }
 
 // lookTopicWithID is lookTopic for a request that may also give the topic's ID.
-func lookTopicWithID(name string, id model.TopicID, n named) func(model.Catalog) (*model.Topic, *model.Error) {
-	return func(c model.Catalog) (*model.Topic, *model.Error) {
+func lookTopicWithID(name string, id model.TopicID, n named) func(call.Catalog) (*model.Topic, *model.Error) {
+	return func(c call.Catalog) (*model.Topic, *model.Error) {
 		t, err := resolve.Topic(c, name, id)
 		if t == nil {
 			return nil, err
@@ -118,8 +118,8 @@ type subscribed struct {
 }
 
 // lookSubscription looks for a subscription whose topic has the partitions.
-func lookSubscription(ref string, n named) func(model.Catalog) (subscribed, *model.Error) {
-	return func(c model.Catalog) (subscribed, *model.Error) {
+func lookSubscription(ref string, n named) func(call.Catalog) (subscribed, *model.Error) {
+	return func(c call.Catalog) (subscribed, *model.Error) {
 		s, ok := c.Subscription(ref)
 		if !ok {
 			return subscribed{}, model.SubscriptionNotFound(c, ref)

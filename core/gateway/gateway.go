@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/gaps"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/listing"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
@@ -53,7 +52,6 @@ type waiter struct {
 type Gateway struct {
 	cfg      Config
 	h        Host
-	node     host.Node // the rest of h
 	requests map[uint64]*request
 	asks     map[uint64]*ask
 	lastAsk  uint64
@@ -82,12 +80,12 @@ type Gateway struct {
 
 // New makes a gateway.
 func New(cfg Config, h Host) *Gateway {
-	g := &Gateway{cfg: cfg, h: h, node: host.NodeOf(h), requests: map[uint64]*request{}, asks: map[uint64]*ask{},
+	g := &Gateway{cfg: cfg, h: h, requests: map[uint64]*request{}, asks: map[uint64]*ask{},
 		leaders:  map[model.GroupID]model.NodeID{},
 		redrives: nodelimit.Budget{Limit: cfg.MaxRedrives},
 		lookups:  timeindex.Service{Unpack: cfg.Unpack},
 		pulls:    pull.Service{Choice: cfg.Choice, Probe: cfg.Probe, Unpack: cfg.Unpack, ReadBytes: cfg.ReadBytes}}
-	g.watcher = watch.New(watchHost{h, g}, g.node.Watermarks(), cfg.Probe)
+	g.watcher = watch.New(watchHost{h, g}, g.h.Watermarks(), cfg.Probe)
 	g.pulls.Watcher = g.watcher
 	g.ownCalls = &request{deadline: model.Never, asks: map[uint64]*ask{}}
 	return g
@@ -140,7 +138,7 @@ func (g *Gateway) RequestGroup(id uint64, to model.GroupID, req call.Request, de
 }
 
 // holdsChunks reports whether a group stores the compacted messages of a partition. The catalog may be nil.
-func holdsChunks(catalog model.Catalog, id model.GroupID) bool {
+func holdsChunks(catalog call.Catalog, id model.GroupID) bool {
 	if catalog == nil {
 		return false
 	}
@@ -351,7 +349,7 @@ func (g *Gateway) CatalogChanged() {
 			g.schedule(a)
 		}
 	}
-	if cat := g.h.Catalog(); cat != nil && len(g.leaders) > 2*model.GroupCount(cat)+64 {
+	if cat := g.h.Catalog(); cat != nil && len(g.leaders) > 2*cat.GroupCount()+64 {
 		maps.DeleteFunc(g.leaders, func(id model.GroupID, _ model.NodeID) bool {
 			_, there := cat.Group(id)
 			return !there

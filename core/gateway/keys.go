@@ -42,7 +42,7 @@ func (g *Gateway) checkBatchKeys(rq *request, v batch.View, t *model.Topic, then
 		}
 		return keyless < 0
 	}
-	g.node.Submit(&work.Job{Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
+	g.h.Submit(&work.Job{Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Run: func() { _ = v.Scan(unpack, 0, int(v.Count()), hasKey) }, // verify refuses what cannot be decoded
 		Done: func() {
 			if keyless >= 0 {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/listing"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -16,7 +15,7 @@ func visibleTopics(h requestHost) func(*model.Topic) bool {
 	if !isAuthenticated {
 		return func(t *model.Topic) bool { return !t.IsHidden() }
 	}
-	rules := auth.PolicyOf(h.Catalog()).RulesOf(caller)
+	rules := call.PolicyOf(h.Catalog()).RulesOf(caller)
 	return func(t *model.Topic) bool { return !t.IsHidden() && rules.ShowTopic(t.Name) }
 }
 
@@ -25,7 +24,7 @@ func visibleSubscriptions(h requestHost) func(*model.Subscription) bool {
 	if !isAuthenticated {
 		return func(*model.Subscription) bool { return true }
 	}
-	rules := auth.PolicyOf(h.Catalog()).RulesOf(caller)
+	rules := call.PolicyOf(h.Catalog()).RulesOf(caller)
 	return func(s *model.Subscription) bool { return rules.ShowSubscription(s.Ref()) }
 }
 
@@ -82,7 +81,7 @@ func (g *Gateway) listSubscriptions(rq *request, c *call.ListSubscriptions) {
 			}
 			out.Subscriptions = g.subscriptionPager.Page(catalog.Subscriptions(), query)
 		case c.Topic != "":
-			listed = model.SubscriptionsOf(catalog, t)
+			listed = catalog.SubscriptionsOf(t)
 		default:
 			listed = catalog.Subscriptions()
 		}

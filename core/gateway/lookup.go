@@ -2,12 +2,11 @@ package gateway
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 func (g *Gateway) lookup(rq *request, c *call.Lookup) {
-	look := func(catalog model.Catalog) (*call.LookupResult, *model.Error) {
+	look := func(catalog call.Catalog) (*call.LookupResult, *model.Error) {
 		if c.Alias == "" {
 			t, err := lookTopic(c.Topic, named{})(catalog)
 			if err != nil {
@@ -15,7 +14,7 @@ func (g *Gateway) lookup(rq *request, c *call.Lookup) {
 			}
 			return &call.LookupResult{Topic: *t}, nil
 		}
-		s, ok := model.SubscriptionByAlias(catalog, c.Alias)
+		s, ok := catalog.SubscriptionByAlias(c.Alias)
 		if !ok {
 			return nil, model.Errorf(model.NotFound, "%q does not exist", c.Alias)
 		}
@@ -26,7 +25,7 @@ func (g *Gateway) lookup(rq *request, c *call.Lookup) {
 			}
 		}
 		t, _ := catalog.TopicByID(s.Topic)
-		return &call.LookupResult{Topic: *t, Subscription: *s, ClusterVersion: compat.Recorded(catalog)}, nil
+		return &call.LookupResult{Topic: *t, Subscription: *s, ClusterVersion: catalog.ClusterVersion()}, nil
 	}
 	reply := func(r *call.LookupResult) { g.reply(rq, r, nil) }
 	if c.Fresh {

@@ -9,12 +9,8 @@ import (
 )
 
 // recoveryWarnings describes the recoveries of a partition, until an operator clears them.
-func recoveryWarnings(catalog model.Catalog, id model.GroupID) (warnings []string) {
-	record, ok := catalog.(interface{ Recovery() call.RecoveryState })
-	if !ok {
-		return nil
-	}
-	losses := record.Recovery().Losses
+func recoveryWarnings(catalog call.Catalog, id model.GroupID) (warnings []string) {
+	losses := catalog.Recovery().Losses
 	first := sort.Search(len(losses), func(i int) bool { return losses[i].Group >= id })
 	for i := first; i < len(losses) && losses[i].Group == id; i++ {
 		offsets := fmt.Sprintf("from offset %d on", losses[i].Committed)

@@ -34,7 +34,7 @@ func (g *Gateway) opened(rq *request, topic string, id model.TopicID, n named, p
 	if toRenew, isDue := g.names.Due(g.h.Catalog(), p); isDue {
 		g.names.Renew(namesHost{requestHost{g, rq}}, toRenew)
 	}
-	find(g, rq, func(c model.Catalog) (*model.Topic, *model.Error) {
+	find(g, rq, func(c call.Catalog) (*model.Topic, *model.Error) {
 		t, err := lookTopicWithID(topic, id, n)(c)
 		if err != nil {
 			return nil, err

@@ -68,7 +68,7 @@ type pullHost struct {
 }
 
 // look finds the subscription, if it allows the pull.
-func (h *pullHost) look(catalog model.Catalog) (subscribed, *model.Error) {
+func (h *pullHost) look(catalog call.Catalog) (subscribed, *model.Error) {
 	var scope named
 	if h.c.Scope != nil {
 		scope = highestOf("scope", h.c.Scope.Partitions)
@@ -134,7 +134,7 @@ func (h *pullHost) After(d time.Duration, f func()) { h.g.timers.start(h.rq, h.N
 
 func (h *pullHost) Submit(j *work.Job) {
 	j.Canceled = h.rq.ended
-	h.g.node.Submit(j)
+	h.g.h.Submit(j)
 }
 
 func (h *pullHost) Resolve(then func(*model.Subscription, *model.Topic)) {

@@ -25,7 +25,7 @@ func recoverCluster(g *Gateway, rq *request, c *call.RecoverCluster) {
 		g.reply(rq, nil, err)
 	})
 	isWaiting := func() bool { return !rq.done }
-	g.node.Recover(c, isWaiting, func(status *call.RecoveryStatus, err *model.Error) {
+	g.h.Recover(c, isWaiting, func(status *call.RecoveryStatus, err *model.Error) {
 		if err != nil {
 			g.reply(rq, nil, err)
 			return

@@ -172,7 +172,7 @@ func (r *redriving) read(open *call.OpenOffsets) {
 		for _, v := range views {
 			size = max(size, v.ExpandedSize())
 		}
-		g.node.Submit(&work.Job{Flow: work.Flow{Topic: r.topic.ID}, Bytes: size, Held: len(res.Run), Canceled: r.rq.ended,
+		g.h.Submit(&work.Job{Flow: work.Flow{Topic: r.topic.ID}, Bytes: size, Held: len(res.Run), Canceled: r.rq.ended,
 			Run:  func() { letters = decodeLetters(views, offsets, unpack) },
 			Done: func() { r.transfer(letters, open) },
 		})

@@ -32,7 +32,7 @@ func (h requestHost) CheckPermission() *model.Error {
 	return h.g.check(h.rq.guard)
 }
 
-func (h requestHost) Catalog() model.Catalog { return h.g.h.Catalog() }
+func (h requestHost) Catalog() call.Catalog { return h.g.h.Catalog() }
 
 func (h requestHost) CheckCatalog() *model.Error {
 	catalog := h.Catalog()
@@ -42,11 +42,11 @@ func (h requestHost) CheckCatalog() *model.Error {
 	return nil
 }
 
-func wholeCatalog(c model.Catalog) (model.Catalog, *model.Error) { return c, nil }
+func wholeCatalog(c call.Catalog) (call.Catalog, *model.Error) { return c, nil }
 
-func (h requestHost) WithCatalog(then func(model.Catalog))      { find(h.g, h.rq, wholeCatalog, then) }
-func (h requestHost) WithFreshCatalog(then func(model.Catalog)) { fresh(h.g, h.rq, wholeCatalog, then) }
-func (h requestHost) Refresh(then func(*model.Error))           { h.g.refresh(h.rq, then) }
+func (h requestHost) WithCatalog(then func(call.Catalog))      { find(h.g, h.rq, wholeCatalog, then) }
+func (h requestHost) WithFreshCatalog(then func(call.Catalog)) { fresh(h.g, h.rq, wholeCatalog, then) }
+func (h requestHost) Refresh(then func(*model.Error))          { h.g.refresh(h.rq, then) }
 
 func (h requestHost) WaitCatalog(version uint64, then func(*model.Error)) {
 	h.g.waitCatalog(h.rq, version, then)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -540,7 +539,7 @@ func TestAnEmptiedNodeKeepsNoLeaderPlausible(t *testing.T) {
 	if f.g.plausibleLeader(group.ID, "a") != "a" {
 		t.Fatal("two of three replicas are no quorum")
 	}
-	f.g.node = emptiedNode{f.g.node, "c"}
+	f.g.h = emptiedNode{f.g.h, "c"}
 	if leader := f.g.plausibleLeader(group.ID, "a"); leader != "" {
 		t.Errorf("%s leads, although c no longer has its replica", leader)
 	}

@@ -5,7 +5,6 @@ import (
 	"sort"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -56,7 +55,7 @@ func (g *Gateway) routing(rq *request, c *call.GetRouting) *call.GetRoutingResul
 	catalog := g.h.Catalog()
 	nodes := catalog.Nodes()
 	out := &call.GetRoutingResult{Self: g.h.Self(), NodeCount: len(nodes), Isolated: !g.canForward(model.MetaGroup),
-		ClusterVersion: compat.Recorded(catalog)}
+		ClusterVersion: catalog.ClusterVersion()}
 	for _, b := range model.BrokersOf(catalog) {
 		if i := slices.IndexFunc(nodes, func(n *model.Node) bool { return n.ID == b.Node }); i >= 0 && b.Address != "" {
 			out.Brokers = append(out.Brokers, call.BrokerStatus{Broker: b, Rack: nodes[i].Rack,
@@ -124,7 +123,7 @@ func (g *Gateway) topicRouting(t *model.Topic) call.TopicRouting {
 }
 
 // responds reports whether packets get to a node and back. A node that is only heard may not hear this one.
-func (g *Gateway) responds(n model.NodeID) bool { return g.serves(n) && g.node.Responsive(n) }
+func (g *Gateway) responds(n model.NodeID) bool { return g.serves(n) && g.h.Responsive(n) }
 
 // canForward reports whether this node can expect a response from a group's leader. Unlike mayLead, it does not
 // trust a remembered leader, which outlasts a network partition.

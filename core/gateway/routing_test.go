@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -24,7 +23,7 @@ func TestNodeThatNobodyHearsIsIsolated(t *testing.T) {
 	for _, g := range f.groups {
 		f.leaders[g.ID] = "b"
 	}
-	f.g.node = deafPeers{f.g.node, map[model.NodeID]bool{"b": true, "c": true}}
+	f.g.h = deafPeers{f.g.h, map[model.NodeID]bool{"b": true, "c": true}}
 	f.request(1, &call.GetRouting{Topics: []string{"orders"}})
 	routing := f.result(1).(*call.GetRoutingResult)
 	if !routing.Isolated || !routing.Topics[0].Partitions[0].Offline {
@@ -49,7 +48,7 @@ func TestPollWaitsForADistantPartition(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFake(t)
 			f.g.cfg.TryTimeout = 3 * time.Second
-			f.g.node = deafPeers{f.g.node, map[model.NodeID]bool{"b": c.deaf}}
+			f.g.h = deafPeers{f.g.h, map[model.NodeID]bool{"b": c.deaf}}
 			f.leaders[model.FirstPartitionGroup], f.leaders[model.FirstPartitionGroup+1] = "a", "b"
 			f.request(1, &call.LocatePartitions{Poll: true, Wait: 500 * time.Millisecond,
 				Positions: []call.Position{{Topic: "orders"}, {Topic: "orders", Partition: 1}}})

@@ -38,7 +38,7 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 		}
 		var v batch.View
 		topic := *t
-		g.node.Submit(&work.Job{
+		g.h.Submit(&work.Job{
 			Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
 			Run: func() { v, err = encodeScheduled(c, times, &topic) },
 			Done: func() {
@@ -53,7 +53,7 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 }
 
 func (g *Gateway) dueTimes(messages []call.ScheduledMessage) ([]model.Wall, *model.Error) {
-	now, known := g.node.DelayStart()
+	now, known := g.h.DelayStart()
 	if !known {
 		return nil, model.Reasoned(model.Unavailable, model.ReasonNoLeader, noLeaderPause,
 			"this node cannot tell the time, because too few clocks agree with its own; retry or use another node")

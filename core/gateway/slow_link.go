@@ -20,7 +20,7 @@ func (g *Gateway) onlySlow(a *ask) bool {
 	}
 	// The leader's own links are not visible from here. It responds when it loses its quorum.
 	if r, ok := a.req.(*call.Append); ok && len(r.Batch) > largeAppendBytes {
-		return g.node.Responsive(a.node)
+		return g.h.Responsive(a.node)
 	}
-	return g.node.InTransit(a.node, &a.mark)
+	return g.h.InTransit(a.node, &a.mark)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -17,7 +16,7 @@ func (g *Gateway) plausibleLeader(id model.GroupID, known model.NodeID) model.No
 		return ""
 	}
 	isPresent := func(r model.Replica) bool {
-		disk := g.node.Contact(r.Node).Disk // the node can be back with another data directory
+		disk := g.h.Contact(r.Node).Disk // the node can be back with another data directory
 		return g.serves(r.Node) && (disk == 0 || disk == r.Disk)
 	}
 	if group.Change.ID == 0 && !group.GoesOnWithout(0, isPresent) {
@@ -43,7 +42,7 @@ func (g *Gateway) lossesTolerated(id model.GroupID, behind []model.NodeID) uint3
 }
 
 // lacksSpace reports whether a partition has a quorum, but none without a low disk.
-func lacksSpace(h Host, node host.Node, group *model.Group) bool {
+func lacksSpace(h Host, group *model.Group) bool {
 	isLow := func(r model.Replica) bool { return h.DiskLow(r.Node) }
 	if group.Kind != model.GroupPartition || !slices.ContainsFunc(group.Replicas, isLow) {
 		return false
@@ -55,7 +54,7 @@ func lacksSpace(h Host, node host.Node, group *model.Group) bool {
 		// The leader may reach a node that this one cannot.
 		isCutOff := func(l call.Link) bool { return l.A == r.Node || l.B == r.Node }
 		serves := h.Up(r.Node) && h.Reachable(r.Node)
-		return serves || slices.ContainsFunc(node.CutLinks(), isCutOff)
+		return serves || slices.ContainsFunc(h.CutLinks(), isCutOff)
 	}
 	hasSpace := func(r model.Replica) bool { return runs(r) && !isLow(r) }
 	return group.GoesOnWithout(0, runs) && !group.GoesOnWithout(0, hasSpace)
@@ -63,7 +62,7 @@ func lacksSpace(h Host, node host.Node, group *model.Group) bool {
 
 // withCutReplicas adds one end of each cut link between a partition's replicas to those that are behind. The two cannot
 // form a quorum with each other.
-func withCutReplicas(cat model.Catalog, id model.GroupID, cut []call.Link, behind []model.NodeID) []model.NodeID {
+func withCutReplicas(cat call.Catalog, id model.GroupID, cut []call.Link, behind []model.NodeID) []model.NodeID {
 	group, ok := cat.Group(id)
 	if !ok {
 		return behind
@@ -80,8 +79,8 @@ func withCutReplicas(cat model.Catalog, id model.GroupID, cut []call.Link, behin
 	return behind
 }
 
-func deadLetterSources(cat model.Catalog, topic string) (sources []string) {
-	if !model.IsDeadLetterTopic(cat, topic) {
+func deadLetterSources(cat call.Catalog, topic string) (sources []string) {
+	if cat.CountDeadLetterSources(topic) == 0 {
 		return nil
 	}
 	for _, s := range cat.Subscriptions() {

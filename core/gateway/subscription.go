@@ -31,7 +31,7 @@ func (g *Gateway) ack(rq *request, c *call.Ack) {
 		g.reply(rq, nil, err)
 		return
 	}
-	look := func(catalog model.Catalog) (subscribed, *model.Error) {
+	look := func(catalog call.Catalog) (subscribed, *model.Error) {
 		found, err := lookSubscription(c.Subscription, names)(catalog)
 		if err == nil && c.WhileLeased {
 			err = checkShareConsumer(found.s)
@@ -65,7 +65,7 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 		g.reply(rq, nil, err)
 		return
 	}
-	look := func(catalog model.Catalog) (subscribed, *model.Error) {
+	look := func(catalog call.Catalog) (subscribed, *model.Error) {
 		found, err := lookSubscription(c.Subscription, names)(catalog)
 		if err == nil && c.Reject {
 			err = checkReject(found.s)

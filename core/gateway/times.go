@@ -17,10 +17,10 @@ type lookupHost struct {
 	deadline model.Mono
 }
 
-func (h lookupHost) Now() model.Mono        { return h.g.h.Now() }
-func (h lookupHost) Catalog() model.Catalog { return h.g.h.Catalog() }
-func (h lookupHost) Submit(j *work.Job)     { h.g.node.Submit(j) }
-func (h lookupHost) Ended() bool            { return h.rq.done }
+func (h lookupHost) Now() model.Mono       { return h.g.h.Now() }
+func (h lookupHost) Catalog() call.Catalog { return h.g.h.Catalog() }
+func (h lookupHost) Submit(j *work.Job)    { h.g.h.Submit(j) }
+func (h lookupHost) Ended() bool           { return h.rq.done }
 
 func (h lookupHost) Ask(req call.Request, then func(call.Response, *model.Error)) {
 	if h.rq.done {

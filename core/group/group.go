@@ -19,8 +19,12 @@ package group
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // Ref names a request waiting for its reply. Every Ref is replied to once; a
@@ -38,6 +42,8 @@ type Machine interface {
 	Apply(h Host, e Entry)
 	// Snapshot encodes the whole replicated state, deterministically.
 	Snapshot() []byte
+	// SnapshotPieces is Snapshot in pieces, which may share memory with the state.
+	SnapshotPieces() wire.Pieces
 	// Restore replaces the state by a snapshot's. Not called while leading.
 	Restore(snapshot []byte) error
 
@@ -66,32 +72,6 @@ type Asker interface {
 	AskDone(h Host, id uint64, resp call.Response, err *model.Error)
 }
 
-// Prober is a Host that counts the points that are passed.
-type Prober interface{ Probe(p probe.Point) }
-
-// Hit counts a point, if somebody does.
-func Hit(h Host, p probe.Point) {
-	if c, ok := h.(Prober); ok {
-		c.Probe(p)
-	}
-}
-
-// Noter is a Host that tells the operator.
-type Noter interface{ Note(text string) }
-
-// Note tells the operator something, where there is one.
-func Note(h Host, text string) {
-	if n, ok := h.(Noter); ok {
-		n.Note(text)
-	}
-}
-
-// StepWatcher is a Host that compares its wall clock with its monotonic clock.
-type StepWatcher interface {
-	// LastForwardStep returns the wall time at which the last forward step was accepted, or 0.
-	LastForwardStep() model.Wall
-}
-
 // Host is what a Machine may ask for. Calls take effect in order.
 type Host interface {
 	Now() model.Mono
@@ -102,6 +82,10 @@ type Host interface {
 	WallTrusted() bool
 	// WallShared says that there are others whose clocks this one was compared with.
 	WallShared() bool
+	// MedianWall is the median of the nodes' wall clocks, or 0 unless a wrong one can be outvoted.
+	MedianWall() model.Wall
+	// LastForwardStep returns the wall time at which the last forward step was accepted, or 0.
+	LastForwardStep() model.Wall
 	// Propose hands data to raft, which owns it from then on. False: dropped, nothing changed.
 	Propose(data []byte) bool
 	// Reply answers a request. err != nil wins over resp.
@@ -117,11 +101,43 @@ type Host interface {
 	Ask(id uint64, g model.GroupID, req call.Request)
 	// Rand is this node's seeded source.
 	Rand() uint64
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// NotLeader is the error that names the leader as far as it is known.
 	NotLeader() *model.Error
 	// Leading says whether this replica is between LeaderStart and LeaderStop.
 	Leading() bool
+	// Probe counts a point that is passed.
+	Probe(p probe.Point)
+	// Note logs a warning.
+	Note(text string)
+	// Info logs an expected change or a recovery, whereas Note logs a warning.
+	Info(text string)
+	// Submit runs a job outside the step.
+	Submit(j *work.Job)
+	// Exhausted reports whether the current step has used its budget.
+	Exhausted() bool
+	// Backlogged reports whether a flow should wait before it loads more input for jobs.
+	Backlogged(f work.Flow) bool
+	// Tier returns the node's access to the object store, or nil if it has none.
+	Tier() *tier.Service
+	// SegmentSkip makes the segments of an empty partition start at an offset.
+	SegmentSkip(to model.Offset)
+	// AskThen is Ask with a function for the response. It runs later, whether the replica still leads or not.
+	AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error))
+	// ClusterTime returns the lower median of the nodes' clocks, and whether enough of them are known.
+	ClusterTime() (model.Wall, bool)
+	// Backup returns the progress of the backup of a group that this replica leads.
+	Backup() BackupProgress
+	// Compactions returns the count of the node's running compactions, which they maintain.
+	Compactions() *int
+	// Scheduling returns the node's limits for scheduled messages.
+	Scheduling() *nodelimit.Scheduling
+	// PartlyRead returns the node's cache of batches that are read in parts.
+	PartlyRead() *nodelimit.PartlyRead
+	// LocalLogStart returns the log start of this node's replica of a partition, or 0.
+	LocalLogStart(g model.GroupID) model.Offset
+	// ReserveDisk takes space for a command that carries batches, or says why they do not fit.
+	ReserveDisk(batchBytes int) *model.Error
 
 	// Partition groups only. Segment writes are FIFO per partition.
 	SegmentAppend(batch []byte) // stamped; base must be the previous one's next
@@ -133,4 +149,10 @@ type Host interface {
 	// ReadAt fetches the first batch whose append time is at least at; empty
 	// data when there is none in the stored segments.
 	ReadAt(id uint64, at model.Wall)
+}
+
+// BackupProgress is what a restore would return of a group.
+type BackupProgress struct {
+	Covered, Applied uint64 // raft indexes
+	End              model.Offset
 }

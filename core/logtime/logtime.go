@@ -81,8 +81,7 @@ func (s *Source) Stamp(h group.Host, log *Clock) (at model.Wall, untrusted bool)
 }
 
 func steppedSince(h group.Host, t model.Wall) bool {
-	w, ok := h.(group.StepWatcher)
-	return ok && t < w.LastForwardStep()-maxSkew
+	return t < h.LastForwardStep()-maxSkew
 }
 
 // NeedsEntry reports whether the leader should propose an entry only for its time. An idle log must

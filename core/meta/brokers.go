@@ -8,7 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// Brokers is read by model.BrokersOf.
+// Brokers implements model.Catalog.
 func (s *state) Brokers() []model.Broker { return s.brokers }
 
 func (s *state) registerBroker(r *call.RegisterBroker) *model.Error {

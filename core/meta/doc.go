@@ -1,7 +1,7 @@
 // Package meta is the cluster's own replicated state: nodes, topics, where
 // their partitions are, subscriptions' definitions, producers' ids. A Machine
 // is a group.Machine; every node has a replica of its group, and what it has
-// applied is the model.Catalog that the node's gateway and groups read.
+// applied is the call.Catalog that the node's gateway and groups read.
 //
 // Duties and invariants:
 //   - Apply is a function of state and entry; tests add LimitProducerNames. The leader adds

@@ -51,7 +51,7 @@ func New(f Founding) *Machine {
 
 // Catalog is the state as applied so far: always the current one, so it may be
 // kept; what it returns is of the moment of asking.
-func (m *Machine) Catalog() model.Catalog { return m.state }
+func (m *Machine) Catalog() call.Catalog { return m.state }
 
 // Named says that a replica was known to the catalog once; its id is never given again.
 func (m *Machine) Named(r model.ReplicaID) bool { return r < m.state.nextReplica }
@@ -129,9 +129,9 @@ func (m *Machine) propose(h group.Host, req call.Request) bool {
 	cmd := command{sequence: m.sequence + 1, request: call.Encode(nil, req)}
 	if h.WallTrusted() {
 		cmd.wall = h.Wall()
-	} else if clocks, ok := h.(medianClock); ok {
+	} else {
 		// A partition whose leader has a wrong clock counts its append times from the topic's creation.
-		cmd.wall = clocks.MedianWall()
+		cmd.wall = h.MedianWall()
 	}
 	if !h.Propose(wire.Encode(&cmd)) {
 		return false
@@ -142,12 +142,6 @@ func (m *Machine) propose(h group.Host, req call.Request) bool {
 
 func logIsBusy() *model.Error {
 	return throttled("the metadata log is not accepting changes right now")
-}
-
-// medianClock is a host that knows the other nodes' clocks.
-type medianClock interface {
-	// MedianWall returns 0 unless a wrong clock can be outvoted.
-	MedianWall() model.Wall
 }
 
 func throttled(format string, args ...any) *model.Error {
@@ -168,7 +162,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	resp, refusal := m.state.apply(req)
 	m.state.noteApplied(req)
 	if after := m.state.ClusterVersion(); after > before {
-		group.Info(h, fmt.Sprintf("cluster version %d is active", after))
+		h.Info(fmt.Sprintf("cluster version %d is active", after))
 	}
 	if !h.Leading() {
 		return

@@ -13,7 +13,7 @@ import (
 // maxAllLabelBytes bounds the labels, aliases and Kafka configuration of the whole catalog.
 const maxAllLabelBytes = 16 << 20
 
-// SubscriptionByAlias is read by model.SubscriptionByAlias.
+// SubscriptionByAlias implements model.Catalog.
 func (s *state) SubscriptionByAlias(alias string) (*model.Subscription, bool) {
 	d, ok := s.index.alias[alias]
 	return d, ok

@@ -83,7 +83,7 @@ type ids struct {
 	gone          map[any]bool // ids once there and now not
 }
 
-func (s *ids) note(t *rapid.T, c model.Catalog) {
+func (s *ids) note(t *rapid.T, c call.Catalog) {
 	if s.topics == nil {
 		*s = ids{map[model.TopicID]string{}, map[model.SubscriptionID]string{}, map[model.GroupID]model.TopicID{},
 			map[model.ReplicaID]model.GroupID{}, map[any]bool{}}

@@ -5,13 +5,12 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // Reconciler is read by reconcile.SettingsOf.
-func (s *state) Reconciler() reconcile.Settings { return s.reconciler }
+func (s *state) Reconciler() model.Reconciler { return s.reconciler }
 
 // codeReconciler follows the nodes and groups in a version 2 snapshot.
 func (s *state) codeReconciler(c *wire.Codec) {

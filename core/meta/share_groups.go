@@ -17,11 +17,9 @@ const (
 	maxGroupConfigBytes = 4 << 20
 )
 
-var _ model.ShareCatalog = (*state)(nil)
-
 func byConfigName(c *model.GroupConfig, name string) int { return strings.Compare(c.Name, name) }
 
-// GroupConfig implements model.ShareCatalog.
+// GroupConfig implements model.Catalog.
 func (s *state) GroupConfig(name string) model.GroupConfig {
 	if i, found := slices.BinarySearchFunc(s.groupConfigs, name, byConfigName); found {
 		return *s.groupConfigs[i]
@@ -29,7 +27,7 @@ func (s *state) GroupConfig(name string) model.GroupConfig {
 	return model.GroupConfig{Name: name}
 }
 
-// ConfiguredGroups implements model.ShareCatalog.
+// ConfiguredGroups implements model.Catalog.
 func (s *state) ConfiguredGroups() (names []string) {
 	for _, c := range s.groupConfigs {
 		names = append(names, c.Name)
@@ -37,10 +35,10 @@ func (s *state) ConfiguredGroups() (names []string) {
 	return names
 }
 
-// ShareGroups implements model.ShareCatalog.
+// ShareGroups implements model.Catalog.
 func (s *state) ShareGroups() []string { return s.index.shareGroupNames }
 
-// ShareSubscriptions implements model.ShareCatalog.
+// ShareSubscriptions implements model.Catalog.
 func (s *state) ShareSubscriptions(group string) []*model.Subscription {
 	return slices.Clone(s.index.shareGroup[group])
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -15,7 +16,7 @@ import (
 func (s *state) Code(c *wire.Codec) {
 	if compat.MetaSnapshot.Code(c, s.clusterVersion) >= compat.V2 {
 		codeClusterVersion(c, &s.clusterVersion)
-		s.tiering.Code(c)
+		tier.CodeSettings(c, &s.tiering)
 		s.origin.Code(c)
 		s.policy.Code(c)
 	}

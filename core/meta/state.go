@@ -12,9 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
-	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/internal/sorted"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -27,9 +25,9 @@ type state struct {
 	coordinators uint32
 
 	clusterVersion compat.Version // 0 counts as V1
-	tiering        tier.Settings
+	tiering        model.Tiering
 	origin         backup.Origin
-	reconciler     reconcile.Settings
+	reconciler     model.Reconciler
 	policy         auth.Policy
 	recovery       call.RecoveryState
 
@@ -124,36 +122,21 @@ func (s *state) reindex() {
 // Version implements model.Catalog.
 func (s *state) Version() uint64 { return s.version }
 
-// model.Catalog cannot gain methods. compat.Active, auth.PolicyOf, authz and the SettingsOf functions
-// look for these, and return defaults for other catalogs.
-var _ interface {
-	Brokers() []model.Broker
-	ClusterVersion() compat.Version
-	DefinitionsVersion() uint64
-	GroupCount() int
-	CountDeadLetterSources(name string) int
-	Policy() auth.Policy
-	ProducerName(id model.ProducerID) (name, owner string, issued bool)
-	ProducerToRenew(id model.ProducerID) (model.ProducerID, bool)
-	Reconciler() reconcile.Settings
-	Recovery() call.RecoveryState
-	SubscriptionsOf(t *model.Topic) []*model.Subscription
-	Tiering() tier.Settings
-} = (*state)(nil)
+var _ call.Catalog = (*state)(nil)
 
-// DefinitionsVersion is read by model.DefinitionsVersion.
+// DefinitionsVersion implements model.Catalog.
 func (s *state) DefinitionsVersion() uint64 { return s.definitionsVersion }
 
-// GroupCount is read by model.GroupCount.
+// GroupCount implements model.Catalog.
 func (s *state) GroupCount() int { return len(s.groups) }
 
-// CountDeadLetterSources is read by model.CountDeadLetterSources.
+// CountDeadLetterSources implements model.Catalog.
 func (s *state) CountDeadLetterSources(name string) int { return s.totals.deadLetterSources[name] }
 
-// SubscriptionsOf is read by model.SubscriptionsOf.
+// SubscriptionsOf implements model.Catalog.
 func (s *state) SubscriptionsOf(t *model.Topic) []*model.Subscription { return s.subscriptionsOf(t) }
 
-// ClusterVersion is read by compat.Active.
+// ClusterVersion implements model.Catalog.
 func (s *state) ClusterVersion() compat.Version { return max(s.clusterVersion, compat.V1) }
 
 // Topic implements model.Catalog.

@@ -43,7 +43,7 @@ type GroupReplica struct {
 }
 
 // BackupCatalog decodes the catalog of a manifest.
-func BackupCatalog(manifest []byte) (model.Catalog, error) {
+func BackupCatalog(manifest []byte) (call.Catalog, error) {
 	saved, err := restore(manifest)
 	if err != nil {
 		return nil, fmt.Errorf("decode the manifest: %w", err)

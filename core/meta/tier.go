@@ -5,12 +5,11 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // Tiering is read by tier.SettingsOf.
-func (s *state) Tiering() tier.Settings { return s.tiering }
+func (s *state) Tiering() model.Tiering { return s.tiering }
 
 func (s *state) enableTiering(r *call.EnableTiering) {
 	s.tiering.FirstTopic = cmp.Or(s.tiering.FirstTopic, s.nextTopic)

@@ -28,6 +28,33 @@ type Catalog interface {
 	Subscriptions() []*Subscription // by reference
 	Groups() []*Group               // by id
 	Nodes() []*Node                 // by name
+	Brokers() []Broker              // by id
+
+	// DefinitionsVersion moves with every change except the opening of a producer. A cache of topics,
+	// subscriptions, groups or nodes stays valid while it is the same.
+	DefinitionsVersion() uint64
+	// GroupCount is len(Groups()), without making the catalog copy that list for its next change.
+	GroupCount() int
+	// SubscriptionsOf returns a topic's subscriptions by reference.
+	SubscriptionsOf(t *Topic) []*Subscription
+	SubscriptionByAlias(alias string) (*Subscription, bool)
+	// CountDeadLetterSources returns the number of subscriptions that name a topic for their dead letters.
+	CountDeadLetterSources(topic string) int
+	// ProducerName says which name and principal an ID was issued for, unless the name is forgotten.
+	ProducerName(id ProducerID) (name, owner string, issued bool)
+	// ProducerToRenew returns the named producer that a publish with the given ID should renew, if any.
+	ProducerToRenew(id ProducerID) (ProducerID, bool)
+	Tiering() Tiering
+	Reconciler() Reconciler
+
+	// GroupConfig returns an empty configuration for a Kafka group without one.
+	GroupConfig(name string) GroupConfig
+	// ConfiguredGroups returns the sorted names that have a configuration.
+	ConfiguredGroups() []string
+	// ShareGroups returns the sorted names that have a subscription. They are valid until the catalog changes.
+	ShareGroups() []string
+	// ShareSubscriptions returns those of a share group by reference.
+	ShareSubscriptions(group string) []*Subscription
 }
 
 // Topic is a topic's definition.

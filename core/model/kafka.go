@@ -9,12 +9,12 @@ type Broker struct {
 	Address string // of the Kafka listener; empty: the node no longer has one
 }
 
-// BrokersOf returns the brokers of a catalog, by ID.
+// BrokersOf returns the brokers of a catalog, which may be nil, by ID.
 func BrokersOf(c Catalog) []Broker {
-	if c, ok := c.(interface{ Brokers() []Broker }); ok {
-		return c.Brokers()
+	if c == nil {
+		return nil
 	}
-	return nil
+	return c.Brokers()
 }
 
 // IsBroker reports whether a catalog has a Kafka listener for a node.

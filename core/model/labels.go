@@ -81,13 +81,3 @@ func (ls Labels) Validate(field string) *Error {
 	}
 	return nil
 }
-
-// SubscriptionByAlias finds a subscription by its alias.
-func SubscriptionByAlias(c Catalog, alias string) (*Subscription, bool) {
-	if index, ok := c.(interface {
-		SubscriptionByAlias(alias string) (*Subscription, bool)
-	}); ok {
-		return index.SubscriptionByAlias(alias)
-	}
-	return nil, false
-}

@@ -89,7 +89,7 @@ func ShareSubscriptionRef(c Catalog, group, topic string) string {
 	if s, exists := c.Subscription(ref); exists && s.Settings.ShareGroup == group {
 		return ref
 	}
-	for _, s := range ShareCatalogOf(c).ShareSubscriptions(group) {
+	for _, s := range c.ShareSubscriptions(group) {
 		if s.TopicName == topic {
 			return s.Ref()
 		}
@@ -125,30 +125,3 @@ func ReadableName(text string, limit int) string {
 	}
 	return string(name)
 }
-
-// ShareCatalog is the part of a catalog that has Kafka's share groups and group configurations.
-type ShareCatalog interface {
-	// GroupConfig returns an empty configuration for a name without one.
-	GroupConfig(name string) GroupConfig
-	// ConfiguredGroups returns the sorted names that have a configuration.
-	ConfiguredGroups() []string
-	// ShareGroups returns the sorted names that have a subscription. They are valid until the catalog changes.
-	ShareGroups() []string
-	// ShareSubscriptions returns those of a group by reference.
-	ShareSubscriptions(group string) []*Subscription
-}
-
-// ShareCatalogOf returns an empty one if c, which may be nil, does not implement it.
-func ShareCatalogOf(c Catalog) ShareCatalog {
-	if shares, ok := c.(ShareCatalog); ok {
-		return shares
-	}
-	return noShares{}
-}
-
-type noShares struct{}
-
-func (noShares) GroupConfig(name string) GroupConfig       { return GroupConfig{Name: name} }
-func (noShares) ConfiguredGroups() []string                { return nil }
-func (noShares) ShareGroups() []string                     { return nil }
-func (noShares) ShareSubscriptions(string) []*Subscription { return nil }

@@ -4,7 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -19,7 +20,7 @@ type ages struct {
 	stoppedFor    time.Duration // how long this leader has seen Aged stand still
 }
 
-func (l *leader) ages(h host.Group) ages {
+func (l *leader) ages(h group.Host) ages {
 	a := ages{Clock: l.clock}
 	a.Move(l.source.Stamp(h, &l.clock))
 	a.stoppedFor = min(time.Duration(l.source.UncountedAge(h, &l.clock)), h.Now().Sub(l.stoppedAt))
@@ -32,7 +33,7 @@ func (a ages) of(aged, at model.Wall) time.Duration {
 }
 
 // moveClock takes in the time of a proposal.
-func (l *leader) moveClock(h host.Group, at model.Wall, untrusted bool) {
+func (l *leader) moveClock(h group.Host, at model.Wall, untrusted bool) {
 	if !l.clock.Untrusted {
 		l.stoppedAt = h.Now()
 	}
@@ -41,11 +42,11 @@ func (l *leader) moveClock(h host.Group, at model.Wall, untrusted bool) {
 
 // knowsAges is false from a loss of trust until the log has recorded it. A node that has just started may
 // yet find its clock right, and an entry before that would keep the downtime from counting.
-func (l *leader) knowsAges(h host.Group) bool { return h.WallTrusted() || l.clock.Untrusted }
+func (l *leader) knowsAges(h group.Host) bool { return h.WallTrusted() || l.clock.Untrusted }
 
 // forgetSilent proposes to forget up to a tenth of the producers while the age clock stands, and reports
 // whether it did. They must have been silent for the given time.
-func (m *Machine) forgetSilent(h host.Group, silence time.Duration) bool {
+func (m *Machine) forgetSilent(h group.Host, silence time.Duration) bool {
 	l := m.lead
 	now := l.ages(h)
 	if l.expiring || now.stoppedFor == 0 {

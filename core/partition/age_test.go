@@ -27,7 +27,7 @@ func TestAWrongClockKeepsTheMinimumLag(t *testing.T) {
 	h, m := leadUntrusted(t, Limits{SegmentAge: time.Minute}, compat.V5)
 	pass(h, time.Hour, time.Minute) // this time is not the message's
 	put(t, h, messages(1, batch.Options{}))
-	backlog := func() model.Offset { return compactedLog{m, m.host.Of(h)}.Backlog(10*time.Minute, 100).End }
+	backlog := func() model.Offset { return compactedLog{m, h}.Backlog(10*time.Minute, 100).End }
 	pass(h, 9*time.Minute, time.Minute)
 	if len(m.Segments()) != 2 || backlog() != 0 {
 		t.Fatalf("after 9 minutes: segments %+v, backlog up to %d", m.Segments(), backlog())

@@ -5,14 +5,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
 
 // append takes a publish: check, dedupe, stamp, propose. The answer comes with
 // apply, or at once when nothing has to be appended.
-func (m *Machine) append(h host.Group, ref group.Ref, req *call.Append) {
+func (m *Machine) append(h group.Host, ref group.Ref, req *call.Append) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -27,14 +26,14 @@ type manner struct {
 }
 
 // admit is append for a leader, and takes up what waited for the batch.
-func (m *Machine) admit(h host.Group, ref group.Ref, req *call.Append, how manner) {
+func (m *Machine) admit(h group.Host, ref group.Ref, req *call.Append, how manner) {
 	if v := m.admitOne(h, ref, req, how); v != nil && v.Producer() != 0 {
 		m.follow(h, v.Producer())
 	}
 }
 
 // admitOne returns the batch if it was proposed.
-func (m *Machine) admitOne(h host.Group, ref group.Ref, req *call.Append, how manner) batch.View {
+func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how manner) batch.View {
 	l := m.lead
 	v, err := m.checkBatch(req.Batch)
 	if err != nil {
@@ -97,7 +96,7 @@ func (m *Machine) lacks(v batch.View, start bool) bool {
 // confirm judges a batch again once this replica was shown to lead still: one that
 // was replaced without noticing lacks what its successor took, and would call a
 // good batch a gap.
-func (m *Machine) confirm(h host.Group, ref group.Ref, req *call.Append) {
+func (m *Machine) confirm(h group.Host, ref group.Ref, req *call.Append) {
 	if m.doubted+len(req.Batch) > maxEarlyBytes {
 		h.Reply(ref, nil, throttled(retrySoon, "too many batches arrived out of order"))
 		return
@@ -109,7 +108,7 @@ func (m *Machine) confirm(h host.Group, ref group.Ref, req *call.Append) {
 }
 
 // wait keeps a batch that came before its predecessor.
-func (m *Machine) wait(h host.Group, ref group.Ref, v batch.View, start bool) bool {
+func (m *Machine) wait(h group.Host, ref group.Ref, v batch.View, start bool) bool {
 	if !m.lacks(v, start) || m.cfg.Choice.Rare(choice.EarlyRefused) || !m.lead.keep(h.Now(), ref, v, start) {
 		return false
 	}
@@ -120,7 +119,7 @@ func (m *Machine) wait(h host.Group, ref group.Ref, v batch.View, start bool) bo
 
 // proposeBatch stamps and proposes; to is the producer's standing after it. It
 // has answered if it returns false.
-func (m *Machine) proposeBatch(h host.Group, ref group.Ref, v batch.View, start bool, to standing) bool {
+func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start bool, to standing) bool {
 	l := m.lead
 	if l.activeBytes > 0 && (l.activeBytes+uint64(len(v)) > m.rollBytes() || m.cfg.Choice.Rare(choice.RollNow)) {
 		h.Probe(probe.SegmentRolledBySize)
@@ -180,7 +179,7 @@ func (m *Machine) checkBatch(b []byte) (batch.View, *model.Error) {
 
 // checkMap refuses a batch split by key under an older partition count than
 // this node knows: the key may belong to another partition now.
-func (m *Machine) checkMap(h host.Group, v batch.View) *model.Error {
+func (m *Machine) checkMap(h group.Host, v batch.View) *model.Error {
 	if v.MapVersion() == 0 {
 		return nil
 	}
@@ -198,7 +197,7 @@ func (m *Machine) checkMap(h host.Group, v batch.View) *model.Error {
 // dedupe says whether the batch is the producer's next. If not, it has answered:
 // the first attempt's offset, an error, or the promise to answer along with the
 // first attempt, which is still under way.
-func (m *Machine) dedupe(h host.Group, ref group.Ref, v batch.View, start bool) bool {
+func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) bool {
 	l, id := m.lead, v.Producer()
 	s := l.standing(&m.st, id)
 	switch fitOf(s, v, start) {
@@ -230,7 +229,7 @@ func (m *Machine) dedupe(h host.Group, ref group.Ref, v batch.View, start bool) 
 
 // crowded refuses a producer that is new here when as many are remembered as may be.
 // It may come again soon if some of the others can be forgotten.
-func (m *Machine) crowded(h host.Group, ref group.Ref, id model.ProducerID) bool {
+func (m *Machine) crowded(h group.Host, ref group.Ref, id model.ProducerID) bool {
 	l := m.lead
 	if m.st.producers.get(id) != nil || l.ahead[id] != nil || !l.tableFull(&m.st, m.cfg.Limits.MaxProducers) {
 		return false
@@ -244,7 +243,7 @@ func (m *Machine) crowded(h host.Group, ref group.Ref, id model.ProducerID) bool
 }
 
 // repeat answers a batch that begins below the producer's next sequence.
-func (m *Machine) repeat(h host.Group, ref group.Ref, v batch.View, s standing) {
+func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) {
 	l, id, oldest := m.lead, v.Producer(), s.next
 	if a := l.ahead[id]; a != nil {
 		if p := a.find(v); p != nil {
@@ -283,7 +282,7 @@ func (m *Machine) repeat(h host.Group, ref group.Ref, v batch.View, s standing) 
 }
 
 // fence takes an OpenProducer's fence.
-func (m *Machine) fence(h host.Group, ref group.Ref, req *call.Fence) {
+func (m *Machine) fence(h group.Host, ref group.Ref, req *call.Fence) {
 	l, id := m.lead, req.Producer
 	switch {
 	case l == nil:

@@ -15,7 +15,7 @@ import (
 // benchHost keeps nothing but proposals under way: the cost measured is the machine's.
 type benchHost struct {
 	group.Host // nil: what is not overridden below must not be called
-	cat        model.Catalog
+	cat        call.Catalog
 	wall       model.Wall
 	proposed   [][]byte
 	replies    int
@@ -28,7 +28,7 @@ func (h *benchHost) WallShared() bool                             { return true 
 func (h *benchHost) Propose(data []byte) bool                     { h.proposed = append(h.proposed, data); return true }
 func (h *benchHost) Reply(group.Ref, call.Response, *model.Error) { h.replies++ }
 func (h *benchHost) Wake(model.Mono)                              {}
-func (h *benchHost) Catalog() model.Catalog                       { return h.cat }
+func (h *benchHost) Catalog() call.Catalog                        { return h.cat }
 func (h *benchHost) SegmentAppend([]byte)                         {}
 func (h *benchHost) SegmentRoll(model.Offset)                     {}
 

@@ -7,8 +7,8 @@ import (
 )
 
 // NoteUsage reports how full a partition is, under its topic's name. Only the leader reports.
-func NoteUsage(m *Machine, given group.Host, usage *capacity.Usage) {
-	h, l := m.host.Of(given), m.lead
+func NoteUsage(m *Machine, h group.Host, usage *capacity.Usage) {
+	l := m.lead
 	if l == nil {
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -37,8 +36,8 @@ func (m *Machine) LeadsCompaction() bool {
 
 // SetDiskPressure says how far low disks restrict the partition, and reports whether that started any work.
 // While they do, it frees all the space that it can. The caller has checked LeadsCompaction.
-func (m *Machine) SetDiskPressure(given group.Host, pressure diskspace.Pressure) bool {
-	h, l := m.host.Of(given), m.lead
+func (m *Machine) SetDiskPressure(h group.Host, pressure diskspace.Pressure) bool {
+	l := m.lead
 	full := pressure != diskspace.NoPressure
 	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
 	copies := ok && (topic.Cleanup.Compacts() || topic.IsStaging())
@@ -109,7 +108,7 @@ func (s *state) uncompactedBytes() (bytes uint64) {
 }
 
 // wakeCompactor follows a command, or a change of the leadership or the catalog.
-func (m *Machine) wakeCompactor(h host.Group) {
+func (m *Machine) wakeCompactor(h group.Host) {
 	l := m.lead
 	if l == nil {
 		return
@@ -135,7 +134,7 @@ func (m *Machine) wakeCompactor(h host.Group) {
 	m.wake(h, l.compactAt)
 }
 
-func (m *Machine) handleCompaction(h host.Group, ref group.Ref, req call.Request) {
+func (m *Machine) handleCompaction(h group.Host, ref group.Ref, req call.Request) {
 	_, rolls := req.(*call.RollSegment)
 	eviction, evicts := req.(*call.EvictChunks)
 	switch status := m.CompactionStatus(); {
@@ -160,7 +159,7 @@ func (m *Machine) handleCompaction(h host.Group, ref group.Ref, req call.Request
 // compactedLog implements compaction.Log.
 type compactedLog struct {
 	m *Machine
-	h host.Group
+	h group.Host
 }
 
 func (l compactedLog) Index() *compaction.Index { return &l.m.st.compacted }
@@ -179,7 +178,7 @@ func (l compactedLog) ProposeMark(mark compaction.Mark) bool {
 
 // compacts reports whether reads need the leader. A replica that lags could return a message whose
 // tombstone the others have removed.
-func (m *Machine) compacts(h host.Group) bool {
+func (m *Machine) compacts(h group.Host) bool {
 	t, ok := h.Catalog().TopicByID(m.cfg.Topic)
 	return ok && t.Cleanup.Compacts() || len(m.st.compacted.Chunks) > 0
 }
@@ -194,13 +193,13 @@ func (m *Machine) inChunk(r *reader) bool {
 }
 
 // readChunk serves a Read or Locate from a chunk, starting at an offset in it.
-func (m *Machine) readChunk(h host.Group, r *reader, chunk compaction.Chunk, from model.Offset) {
+func (m *Machine) readChunk(h group.Host, r *reader, chunk compaction.Chunk, from model.Offset) {
 	group, ok := model.ChunkGroup(h.Catalog(), m.cfg.Topic, m.cfg.Partition)
 	if !ok {
 		m.finish(h, r, nil, unavailable("the compacted messages are not in this node's catalog"))
 		return
 	}
-	h.Call(group, &call.Read{Offset: chunk.Position, MaxBytes: 1}, func(resp call.Response, err *model.Error) {
+	h.AskThen(group, &call.Read{Offset: chunk.Position, MaxBytes: 1}, func(resp call.Response, err *model.Error) {
 		var views []batch.View
 		var lost error
 		serve := func() { m.serveChunk(h, r, chunk, from, views, lost, err) }
@@ -220,7 +219,7 @@ func (m *Machine) readChunk(h host.Group, r *reader, chunk compaction.Chunk, fro
 }
 
 // serveChunk continues a read with a chunk's batches, the reason that they are lost, or the error of reading them.
-func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, from model.Offset, views []batch.View,
+func (m *Machine) serveChunk(h group.Host, r *reader, chunk compaction.Chunk, from model.Offset, views []batch.View,
 	lost error, err *model.Error) {
 	switch {
 	case m.readers[r.ref] != r:
@@ -242,7 +241,7 @@ func (m *Machine) serveChunk(h host.Group, r *reader, chunk compaction.Chunk, fr
 }
 
 // chunkLost fails a read once a quorum has confirmed the index. A newer leader may have replaced the chunk.
-func (m *Machine) chunkLost(h host.Group, r *reader, from model.Offset, chunk compaction.Chunk) {
+func (m *Machine) chunkLost(h group.Host, r *reader, from model.Offset, chunk compaction.Chunk) {
 	if m.lead == nil {
 		m.finish(h, r, nil, h.NotLeader())
 		return
@@ -268,7 +267,7 @@ func (s *state) chunkAt(o model.Offset) model.Offset {
 }
 
 // restart serves a reader again, because its messages have moved.
-func (m *Machine) restart(h host.Group, r *reader) {
+func (m *Machine) restart(h group.Host, r *reader) {
 	if r.lost = nil; r.locate != nil {
 		m.place(h, r)
 	} else {

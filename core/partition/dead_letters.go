@@ -6,14 +6,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // This file connects core/internal/dlq to the partition.
 
 // waitingEndOf returns the waitingEnd of a command that the leader proposes for ref.
-func waitingEndOf(h host.Group, m *Machine, c *command, ref group.Ref) model.Offset {
+func waitingEndOf(h group.Host, m *Machine, c *command, ref group.Ref) model.Offset {
 	deletesByRetention := false
 	switch c.kind {
 	case cmdTrim:
@@ -34,7 +33,7 @@ func waitingEndOf(h host.Group, m *Machine, c *command, ref group.Ref) model.Off
 }
 
 // countLostLetters follows a command that may have moved the start of the log.
-func countLostLetters(h host.Group, m *Machine, oldStart, waitingEnd model.Offset) {
+func countLostLetters(h group.Host, m *Machine, oldStart, waitingEnd model.Offset) {
 	s := &m.st
 	end := min(s.readStart(), waitingEnd)
 	lost := s.lostLetters.Add(&s.outbox.Open, oldStart, end, s.clock.Time)
@@ -56,7 +55,7 @@ func DeadLetterStatus(m *Machine, h group.Host) (call.DeadLetterStatus, bool) {
 		return call.DeadLetterStatus{}, false
 	}
 	status := call.DeadLetterStatus{Lost: s.lostLetters.Count, LastLoss: s.lostLetters.Last}
-	if !model.IsDeadLetterTopic(h.Catalog(), t.Name) {
+	if h.Catalog().CountDeadLetterSources(t.Name) == 0 {
 		return status, status.Lost > 0
 	}
 	end := min(s.next, dlq.WaitingEnd(h.Catalog(), t, m.cfg.Partition))

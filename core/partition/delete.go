@@ -3,7 +3,6 @@ package partition
 import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -24,7 +23,7 @@ func (m *Machine) beforeStart(r *reader) bool {
 }
 
 // deleteRecords takes a LogStart.
-func (m *Machine) deleteRecords(h host.Group, ref group.Ref, req *call.LogStart) {
+func (m *Machine) deleteRecords(h group.Host, ref group.Ref, req *call.LogStart) {
 	switch {
 	case m.lead == nil:
 		h.Reply(ref, nil, h.NotLeader())

@@ -61,7 +61,7 @@ func TestDeletedRecordsStayHiddenAfterARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	h, m := lead(t, Limits{})
-	if err := m.importOutbox(m.host.Of(h), &c); err != nil || c.kind != cmdImportOutbox {
+	if err := m.importOutbox(h, &c); err != nil || c.kind != cmdImportOutbox {
 		t.Fatalf("got command %d (%v), want one of cluster version 3", c.kind, err)
 	}
 	h.Propose(encodeCommand(c))

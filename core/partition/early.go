@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -78,7 +77,7 @@ func (l *leader) dueEarly(s *state, id model.ProducerID) (early, bool) {
 }
 
 // follow takes up what waited for a producer's batch.
-func (m *Machine) follow(h host.Group, id model.ProducerID) {
+func (m *Machine) follow(h group.Host, id model.ProducerID) {
 	for m.lead != nil && len(m.lead.early) > 0 {
 		e, ok := m.lead.dueEarly(&m.st, id)
 		if !ok {
@@ -90,7 +89,7 @@ func (m *Machine) follow(h host.Group, id model.ProducerID) {
 }
 
 // expireEarly answers those whose predecessor did not come.
-func (m *Machine) expireEarly(h host.Group) {
+func (m *Machine) expireEarly(h group.Host) {
 	for l := m.lead; len(l.early) > 0 && l.early[0].until <= h.Now(); {
 		e := l.release(0)
 		h.Probe(probe.BatchWaitedInVain)
@@ -99,7 +98,7 @@ func (m *Machine) expireEarly(h host.Group) {
 }
 
 // dropEarly answers all of them when leadership ends: nothing of them was proposed.
-func (l *leader) dropEarly(h host.Group) {
+func (l *leader) dropEarly(h group.Host) {
 	for i := range l.early {
 		h.Reply(l.early[i].ref, nil, h.NotLeader())
 	}

@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +23,7 @@ const (
 )
 
 // proposeShorten proposes to drop the older batches of the producers that have become idle.
-func proposeShorten(h host.Group, m *Machine) {
+func proposeShorten(h group.Host, m *Machine) {
 	l := m.lead
 	if l.shortening {
 		return

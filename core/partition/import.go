@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
@@ -17,7 +16,7 @@ import (
 )
 
 // importLog serves ImportLog. The caller retries until the command has been applied.
-func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
+func (m *Machine) importLog(h group.Host, ref group.Ref, req *call.ImportLog) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return
@@ -42,7 +41,7 @@ func (m *Machine) importLog(h host.Group, ref group.Ref, req *call.ImportLog) {
 }
 
 // importOutbox adapts the outbox of an import command to the restored log.
-func (m *Machine) importOutbox(h host.Group, c *command) error {
+func (m *Machine) importOutbox(h group.Host, c *command) error {
 	var restored outbox.State
 	if c.backup.DeletedBelow > 0 {
 		c.kind = cmdImportOutbox
@@ -89,7 +88,7 @@ func importTimes(c *command) error {
 }
 
 // applyImport makes a backup the evicted part of an empty partition.
-func (m *Machine) applyImport(h host.Group, b *tier.Backup) {
+func (m *Machine) applyImport(h group.Host, b *tier.Backup) {
 	s := &m.st
 	if s.next > 0 {
 		return

@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -70,7 +69,6 @@ func set[T comparable](v *T, to T) {
 
 // Machine is one replica of a partition; it implements group.Machine.
 type Machine struct {
-	host host.Adapter
 	cfg  Config
 	st   state
 	hot  hot
@@ -160,8 +158,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 
 // Apply implements group.Machine. An entry that is neither a batch nor a known
 // command breaks an invariant: going on without it would part the replicas.
-func (m *Machine) Apply(given group.Host, e group.Entry) {
-	h := m.host.Of(given)
+func (m *Machine) Apply(h group.Host, e group.Entry) {
 	if isBatch(e.Data) {
 		m.applyBatch(h, e)
 		return
@@ -227,7 +224,7 @@ func (m *Machine) Apply(given group.Host, e group.Entry) {
 	m.wakeAnnouncer(h)
 }
 
-func (m *Machine) applyBatch(h host.Group, e group.Entry) {
+func (m *Machine) applyBatch(h group.Host, e group.Entry) {
 	v, err := batch.ParseHeader(e.Data)
 	if err != nil || len(v) != len(e.Data) {
 		panic(fmt.Sprintf("partition group %d cannot apply entry %d of term %d: not one batch: %v",
@@ -251,8 +248,7 @@ func (m *Machine) applyBatch(h host.Group, e group.Entry) {
 }
 
 // Handle implements group.Machine.
-func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
-	h := m.host.Of(given)
+func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	switch req := req.(type) {
 	case *call.Append:
 		m.append(h, ref, req)
@@ -294,8 +290,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 }
 
 // LeaderStart implements group.Machine.
-func (m *Machine) LeaderStart(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) LeaderStart(h group.Host) {
 	m.lead = newLeader()
 	m.lead.transfers.at, m.lead.compactAt = model.Never, model.Never
 	m.lead.announceAt = model.Never
@@ -318,8 +313,7 @@ func (m *Machine) LeaderStart(given group.Host) {
 }
 
 // LeaderStop implements group.Machine.
-func (m *Machine) LeaderStop(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) LeaderStop(h group.Host) {
 	l := m.lead
 	m.lead = nil
 	if l == nil {
@@ -348,8 +342,7 @@ func (m *Machine) LeaderStop(given group.Host) {
 }
 
 // CatalogChanged implements group.Machine.
-func (m *Machine) CatalogChanged(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) CatalogChanged(h group.Host) {
 	if m.lead != nil && !m.configure(h) {
 		m.lead.tendAt = min(m.lead.tendAt, h.Now().Add(tendMin))
 		m.wake(h, m.lead.tendAt)
@@ -360,8 +353,7 @@ func (m *Machine) CatalogChanged(given group.Host) {
 }
 
 // Tick implements group.Machine.
-func (m *Machine) Tick(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) Tick(h group.Host) {
 	m.wakeAt = model.Never
 	m.expireReaders(h)
 	if l := m.lead; l != nil {
@@ -387,7 +379,7 @@ func (m *Machine) Tick(given group.Host) {
 }
 
 // wake asks for a Tick at the moment unless an earlier one is on its way.
-func (m *Machine) wake(h host.Group, at model.Mono) {
+func (m *Machine) wake(h group.Host, at model.Mono) {
 	if at < m.wakeAt {
 		m.wakeAt = at
 		h.Wake(at)
@@ -395,7 +387,7 @@ func (m *Machine) wake(h host.Group, at model.Mono) {
 }
 
 // arm asks for the next Tick that anything here needs.
-func (m *Machine) arm(h host.Group) {
+func (m *Machine) arm(h group.Host) {
 	at := model.Never
 	if m.lead != nil {
 		at = min(m.lead.tendAt, m.lead.transfers.at, m.lead.compactAt, m.lead.announceAt)

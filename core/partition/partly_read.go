@@ -2,7 +2,7 @@ package partition
 
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 )
 
@@ -10,7 +10,7 @@ import (
 func (r *reader) endsWith(v batch.View) bool { return r.end <= v.Next() || len(v) >= r.maxBytes }
 
 // servePartlyRead answers a read from the node's cache of partly read batches, and reports whether it could.
-func (m *Machine) servePartlyRead(h host.Group, r *reader) bool {
+func (m *Machine) servePartlyRead(h group.Host, r *reader) bool {
 	if r.deleted { // a copy or a repair must find out what the segments hold
 		return false
 	}
@@ -24,7 +24,7 @@ func (m *Machine) servePartlyRead(h host.Group, r *reader) bool {
 
 // keepPartlyRead caches a run that is one large batch, of which the reader takes a part. bufferBytes is the memory
 // that the run keeps alive. It returns the run, or an equal one.
-func (m *Machine) keepPartlyRead(h host.Group, r *reader, run []byte, bufferBytes int) []byte {
+func (m *Machine) keepPartlyRead(h group.Host, r *reader, run []byte, bufferBytes int) []byte {
 	v, err := batch.ParseHeader(run)
 	if err != nil || len(v) != len(run) || len(v) < nodelimit.MinPartlyReadBytes {
 		return run

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/filter"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -91,7 +90,7 @@ func readBytes(req *call.Read) int {
 }
 
 // read takes a Read.
-func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower bool) {
+func (m *Machine) read(h group.Host, ref group.Ref, req *call.Read, follower bool) {
 	confirm := !req.Stored && m.compacts(h)
 	if (req.Leader || confirm) && m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
@@ -118,7 +117,7 @@ func (m *Machine) read(h host.Group, ref group.Ref, req *call.Read, follower boo
 }
 
 // take makes room for a reader, or refuses it.
-func (m *Machine) take(h host.Group, r *reader) bool {
+func (m *Machine) take(h group.Host, r *reader) bool {
 	if len(m.readers) >= m.cfg.Limits.Waiting {
 		h.Reply(r.ref, nil, throttled(retrySoon, "too many reads are waiting for this partition"))
 		return false
@@ -130,7 +129,7 @@ func (m *Machine) take(h host.Group, r *reader) bool {
 // judge answers a read from the state as it is, or says what it waits for.
 // Whatever tells where the log ends is said only after a ReadIndex: a leader
 // that was deposed without noticing would tell an old end. An unconfirmed read accepts that.
-func (m *Machine) judge(h host.Group, r *reader) {
+func (m *Machine) judge(h group.Host, r *reader) {
 	switch {
 	case m.beforeStart(r):
 		m.tooOld(h, r)
@@ -157,14 +156,13 @@ func (m *Machine) judge(h host.Group, r *reader) {
 	}
 }
 
-func (m *Machine) index(h host.Group, r *reader) {
+func (m *Machine) index(h group.Host, r *reader) {
 	r.stage = stageIndexing
 	h.ReadIndex(r.ref)
 }
 
 // ReadIndexDone implements group.Machine.
-func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
-	h := m.host.Of(given)
+func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	r := m.readers[ref]
 	if r == nil || r.stage != stageIndexing || m.lead == nil {
 		return
@@ -185,7 +183,7 @@ func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
 }
 
 // serve answers a read of [logStart, next): from memory or from the segments.
-func (m *Machine) serve(h host.Group, r *reader) {
+func (m *Machine) serve(h group.Host, r *reader) {
 	if m.postpone(h, r) {
 		return
 	}
@@ -235,8 +233,7 @@ func (m *Machine) segmentBytes(r *reader) int {
 }
 
 // ReadDone implements group.Machine. The log start may have moved meanwhile.
-func (m *Machine) ReadDone(given group.Host, id uint64, data []byte, err *model.Error) {
-	h := m.host.Of(given)
+func (m *Machine) ReadDone(h group.Host, id uint64, data []byte, err *model.Error) {
 	r := m.stored[id]
 	if r == nil {
 		return
@@ -248,7 +245,7 @@ func (m *Machine) ReadDone(given group.Host, id uint64, data []byte, err *model.
 }
 
 // readDone takes batches from either tier.
-func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Error) {
+func (m *Machine) readDone(h group.Host, r *reader, data []byte, err *model.Error) {
 	if m.inChunk(r) {
 		m.restart(h, r)
 		return
@@ -276,7 +273,7 @@ func (m *Machine) readDone(h host.Group, r *reader, data []byte, err *model.Erro
 }
 
 // give answers with what was read. If that is all there is, it tells where the log ends.
-func (m *Machine) give(h host.Group, r *reader, res *call.ReadResult) {
+func (m *Machine) give(h group.Host, r *reader, res *call.ReadResult) {
 	if m.st.next >= gapUnit && !r.deleted {
 		hideGap(res, r.offset)
 	}
@@ -326,7 +323,7 @@ func (m *Machine) result(run []byte, next model.Offset) *call.ReadResult {
 	return res
 }
 
-func (m *Machine) tooOld(h host.Group, r *reader) {
+func (m *Machine) tooOld(h group.Host, r *reader) {
 	if m.lead == nil {
 		m.finish(h, r, nil, h.NotLeader())
 		return
@@ -342,7 +339,7 @@ func (m *Machine) outOfRange(reason model.Reason, format string, o model.Offset)
 }
 
 // wakeParked judges again everyone who waited for the high watermark to move.
-func (m *Machine) wakeParked(h host.Group) {
+func (m *Machine) wakeParked(h group.Host) {
 	list := m.parked
 	if len(list) == 0 {
 		return
@@ -355,7 +352,7 @@ func (m *Machine) wakeParked(h host.Group) {
 }
 
 // expireReaders ends long-polls whose time is up.
-func (m *Machine) expireReaders(h host.Group) {
+func (m *Machine) expireReaders(h group.Host) {
 	now := h.Now()
 	for _, r := range slices.Clone(m.parked) {
 		if r.until <= now {
@@ -366,7 +363,7 @@ func (m *Machine) expireReaders(h host.Group) {
 }
 
 // finish answers a reader and forgets it.
-func (m *Machine) finish(h host.Group, r *reader, resp call.Response, err *model.Error) {
+func (m *Machine) finish(h group.Host, r *reader, resp call.Response, err *model.Error) {
 	m.forget(r)
 	m.countRead(resp)
 	h.Reply(r.ref, resp, err)

@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/gaps"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -32,8 +31,8 @@ type Recovery struct {
 
 // Recover makes a copy of a survivor's machine the start of a new history. It takes over a backup that has more
 // messages, and appends the gap. It returns the offset at which the gap starts.
-func Recover(m *Machine, given group.Host, r Recovery) (model.Offset, error) {
-	h, s := m.host.Of(given), &m.st
+func Recover(m *Machine, h group.Host, r Recovery) (model.Offset, error) {
+	s := &m.st
 	var c command
 	if r.Manifest != nil {
 		if err := wire.Decode(r.Manifest, &c.backup); err != nil {
@@ -78,7 +77,7 @@ func Recover(m *Machine, given group.Host, r Recovery) (model.Offset, error) {
 }
 
 // replaceLog makes a backup the whole log.
-func (m *Machine) replaceLog(h host.Group, b *tier.Backup) {
+func (m *Machine) replaceLog(h group.Host, b *tier.Backup) {
 	s := &m.st
 	kept := state{clock: s.clock, settings: s.settings, producers: s.producers, lostLetters: s.lostLetters}
 	*s = kept
@@ -88,7 +87,7 @@ func (m *Machine) replaceLog(h host.Group, b *tier.Backup) {
 
 // replaceLogStart makes a backup the log up to its end, and keeps the segments after it. It does nothing if the
 // backup ends within a segment, or if the log has transfers, whose state describes all of it.
-func (m *Machine) replaceLogStart(h host.Group, b *tier.Backup) {
+func (m *Machine) replaceLogStart(h group.Host, b *tier.Backup) {
 	s, own := &m.st, m.st
 	first := slices.IndexFunc(own.segments, func(segment Segment) bool { return segment.Base == b.End })
 	if first < 0 || b.End == 0 || len(b.Outbox) > 0 || own.outbox.Used() {

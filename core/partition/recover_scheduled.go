@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -10,7 +10,7 @@ import (
 // hasMorePending reports whether the survivor of a staging partition has every pending message of a newer backup, and
 // also some whose records the backup has deleted. A staging log is trimmed within seconds of a release, but the
 // released message is saved only when its topic's segment closes. The survivor may thus have the only copy.
-func (m *Machine) hasMorePending(h host.Group, b *tier.Backup) bool {
+func (m *Machine) hasMorePending(h group.Host, b *tier.Backup) bool {
 	s := &m.st
 	topic, ok := h.Catalog().TopicByID(m.cfg.Topic)
 	if !ok || !topic.IsStaging() {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -26,7 +25,7 @@ const (
 // configure proposes the topic's settings when the map has newer ones than the
 // log. A map older than the one they were taken from has no say. False: raft
 // did not take the proposal; try again.
-func (m *Machine) configure(h host.Group) bool {
+func (m *Machine) configure(h group.Host) bool {
 	l := m.lead
 	c := h.Catalog()
 	t, ok := c.TopicByID(m.cfg.Topic)
@@ -45,8 +44,7 @@ func (m *Machine) configure(h host.Group) bool {
 }
 
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
-func (m *Machine) RecordClock(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) RecordClock(h group.Host) {
 	if l := m.lead; l != nil && l.source.NeedsEntry(h, &l.clock) {
 		m.propose(h, nobody, command{kind: cmdTrim})
 	}
@@ -54,7 +52,7 @@ func (m *Machine) RecordClock(given group.Host) {
 
 // tend proposes what time and size ask for: settings, a roll, a trim, an
 // expiry. While the wall clock cannot be trusted, no message grows old; see age.go.
-func (m *Machine) tend(h host.Group) {
+func (m *Machine) tend(h group.Host) {
 	l := m.lead
 	if !m.configure(h) || l.broken {
 		l.tendAt = h.Now().Add(tendMin)
@@ -83,7 +81,7 @@ func (m *Machine) tend(h host.Group) {
 }
 
 // proposeExpiry proposes a command that forgets producers, and reports whether raft took it.
-func proposeExpiry(h host.Group, m *Machine, c command) bool {
+func proposeExpiry(h group.Host, m *Machine, c command) bool {
 	c.keepsFences = true
 	if m.propose(h, nobody, c) == nil {
 		return false
@@ -95,7 +93,7 @@ func proposeExpiry(h host.Group, m *Machine, c command) bool {
 // forgetSome proposes to forget the tenth of the producers that have been silent for
 // longest, if that is long enough for none of their batches to be tried again. Many
 // that send a message each and end would otherwise shut out all that come after them.
-func (m *Machine) forgetSome(h host.Group) bool {
+func (m *Machine) forgetSome(h group.Host) bool {
 	l := m.lead
 	if l.expiring || !l.knowsAges(h) {
 		return l.expiring
@@ -121,7 +119,7 @@ func (m *Machine) forgetSome(h host.Group) bool {
 	return true
 }
 
-func (m *Machine) proposeTrim(h host.Group, aged model.Wall) {
+func (m *Machine) proposeTrim(h group.Host, aged model.Wall) {
 	if bound := m.st.trimBound(aged); bound > m.st.logStart() && !m.lead.trimming {
 		h.Probe(probe.Trimmed)
 		m.lead.trimming = m.propose(h, nobody, command{kind: cmdTrim, offset: bound}) != nil
@@ -135,7 +133,7 @@ func (m *Machine) proposeTrim(h host.Group, aged model.Wall) {
 	}
 }
 
-func (m *Machine) proposeRoll(h host.Group) {
+func (m *Machine) proposeRoll(h group.Host) {
 	l := m.lead
 	if m.propose(h, nobody, command{kind: cmdRoll, offset: l.next}) != nil {
 		l.activeBytes = 0
@@ -162,7 +160,7 @@ func (m *Machine) rollAge() time.Duration {
 }
 
 // due is when tend is worth calling next: Never while nothing can grow old.
-func (m *Machine) due(h host.Group) model.Mono {
+func (m *Machine) due(h group.Host) model.Mono {
 	l := m.lead
 	now := l.clock
 	now.Move(l.source.Stamp(h, &l.clock))

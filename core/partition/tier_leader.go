@@ -9,7 +9,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -49,8 +48,7 @@ type upload struct {
 }
 
 // MaintainTier starts the uploads and proposes the tiering command that are due. The shard calls it periodically.
-func (m *Machine) MaintainTier(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) MaintainTier(h group.Host) {
 	l, s := m.lead, h.Tier()
 	if l == nil || s == nil {
 		return
@@ -77,7 +75,7 @@ func (m *Machine) MaintainTier(given group.Host) {
 }
 
 // tierSettled follows the application of a command of this leader.
-func (m *Machine) tierSettled(h host.Group, kind commandKind) {
+func (m *Machine) tierSettled(h group.Host, kind commandKind) {
 	switch kind {
 	case cmdRoll:
 		m.proposeMerge(h)
@@ -91,7 +89,7 @@ func (m *Machine) tierSettled(h host.Group, kind commandKind) {
 }
 
 // nextTierCommand returns the most urgent command, or one of kind 0.
-func (m *Machine) nextTierCommand(h host.Group, s *tier.Service) command {
+func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 	l := m.lead
 	now := ages{Clock: l.clock}
 	if !m.st.remote.Empty() {
@@ -136,7 +134,7 @@ func (m *Machine) evictionBound(now ages) model.Offset {
 
 // checkStored looks for the objects of the segments below an offset, which are about to be evicted, and
 // uploads lost ones again. That is the last chance to do so.
-func (m *Machine) checkStored(h host.Group, s *tier.Service, bound model.Offset) {
+func (m *Machine) checkStored(h group.Host, s *tier.Service, bound model.Offset) {
 	l := m.lead
 	w := &l.tier
 	if !w.check.Due(s) {
@@ -250,7 +248,7 @@ func (w *tierWork) uploadAt(base model.Offset) *upload {
 	return nil
 }
 
-func (m *Machine) startUploads(h host.Group, s *tier.Service) {
+func (m *Machine) startUploads(h group.Host, s *tier.Service) {
 	l, at, segments := m.lead, m.st.tieredEnd(), m.st.segments
 	l.tier.uploads = slices.DeleteFunc(l.tier.uploads, func(u *upload) bool { return u.ref.Base < at })
 	for n := 0; n < uploadsAhead && at < m.st.active().Base; n++ {
@@ -274,7 +272,7 @@ func (m *Machine) startUploads(h host.Group, s *tier.Service) {
 	}
 }
 
-func (m *Machine) startPage(h host.Group, s *tier.Service) {
+func (m *Machine) startPage(h group.Host, s *tier.Service) {
 	l, u := m.lead, &m.lead.tier.page
 	if u.verified || !u.Due(s) {
 		return
@@ -292,7 +290,7 @@ func (m *Machine) startPage(h host.Group, s *tier.Service) {
 	})
 }
 
-func (m *Machine) uploaded(h host.Group, u *upload, ref tier.Ref, err error) {
+func (m *Machine) uploaded(h group.Host, u *upload, ref tier.Ref, err error) {
 	u.Finish(h.Tier(), m.cfg.Group, err)
 	var local *tier.LocalError
 	switch {

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -56,7 +57,7 @@ func (s *state) tieredEnd() model.Offset {
 // totalBytes counts each batch once, even if both tiers have it.
 func (s *state) totalBytes() uint64 { return s.evictedBytes + s.bytes }
 
-func (m *Machine) applyTier(h host.Group, c *command) {
+func (m *Machine) applyTier(h group.Host, c *command) {
 	s := &m.st
 	switch c.kind {
 	case cmdTiered:

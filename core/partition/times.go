@@ -4,7 +4,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -12,13 +11,13 @@ import (
 // This file connects core/internal/timeindex to the partition.
 
 // usesLogAppendTime reports whether the topic's new batches get batch.StampLogAppendTime.
-func usesLogAppendTime(h host.Group, topic model.TopicID) bool {
+func usesLogAppendTime(h group.Host, topic model.TopicID) bool {
 	t, ok := h.Catalog().TopicByID(topic)
 	return ok && t.Settings.TimestampType == model.LogAppendTime
 }
 
 // stampTimes returns the batch.StampTimes that a leader stores with a batch.
-func stampTimes(h host.Group, topic model.TopicID, v batch.View) batch.StampFlags {
+func stampTimes(h group.Host, topic model.TopicID, v batch.View) batch.StampFlags {
 	if usesLogAppendTime(h, topic) {
 		return batch.StampLogAppendTime
 	}
@@ -34,7 +33,7 @@ func stampTimes(h host.Group, topic model.TopicID, v batch.View) batch.StampFlag
 }
 
 // handleTimes needs no quorum: an outdated index has gaps, but no wrong bounds.
-func (m *Machine) handleTimes(h host.Group, ref group.Ref, req call.Request) {
+func (m *Machine) handleTimes(h group.Host, ref group.Ref, req call.Request) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 		return

@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -32,7 +31,7 @@ type transferWork struct {
 	at       model.Mono         // of the next advanceTransfers
 }
 
-func (m *Machine) handleTransfer(h host.Group, ref group.Ref, req *call.Transfer) {
+func (m *Machine) handleTransfer(h group.Host, ref group.Ref, req *call.Transfer) {
 	switch {
 	case m.lead == nil:
 		h.Reply(ref, nil, h.NotLeader())
@@ -57,7 +56,7 @@ func errConflict() *model.Error {
 	return throttled(retrySoon, "another redrive of this partition is running")
 }
 
-func (m *Machine) transfer(h host.Group, t *call.Transfer, done transferDone) {
+func (m *Machine) transfer(h group.Host, t *call.Transfer, done transferDone) {
 	w := &m.lead.transfers
 	hasBatches := len(t.Batches) > 0
 	if (hasBatches && w.reserved) || !m.st.outbox.Accepts(t, m.st.next) {
@@ -135,7 +134,7 @@ func (m *Machine) closeOwn(v batch.View) {
 }
 
 // applyCompact deletes the segments below an offset, whatever the retention.
-func (m *Machine) applyCompact(h host.Group, before model.Offset) {
+func (m *Machine) applyCompact(h group.Host, before model.Offset) {
 	if i, ok := m.st.segmentAt(before); ok && before > m.st.logStart() {
 		m.st.trimSegments(i)
 		m.hot.dropBelow(before)
@@ -148,7 +147,7 @@ func (s *state) segmentAt(base model.Offset) (int, bool) {
 }
 
 // wakeTransfers asks for advanceTransfers if the partition has any such work.
-func (m *Machine) wakeTransfers(h host.Group) {
+func (m *Machine) wakeTransfers(h group.Host) {
 	if l := m.lead; l != nil && (l.transfers.releaser != nil || m.st.outbox.Sending()) {
 		l.transfers.at = h.Now()
 		m.wake(h, l.transfers.at)
@@ -156,7 +155,7 @@ func (m *Machine) wakeTransfers(h host.Group) {
 }
 
 // startTransfers follows a change of the leadership or the catalog.
-func (m *Machine) startTransfers(h host.Group) {
+func (m *Machine) startTransfers(h group.Host) {
 	l := m.lead
 	if l == nil || tier.SettingsOf(h.Catalog()).Restoring {
 		return
@@ -169,7 +168,7 @@ func (m *Machine) startTransfers(h host.Group) {
 	m.wakeTransfers(h)
 }
 
-func (m *Machine) advanceTransfers(h host.Group) {
+func (m *Machine) advanceTransfers(h group.Host) {
 	w, next := &m.lead.transfers, model.Never
 	if w.at = model.Never; tier.SettingsOf(h.Catalog()).Restoring { // an append would keep its target from being restored
 		return
@@ -240,7 +239,7 @@ func (w *transferWork) audit(a *audit.Report) {
 }
 
 // listOpen takes a ListOpen.
-func (m *Machine) listOpen(h host.Group, ref group.Ref, req *call.ListOpen) {
+func (m *Machine) listOpen(h group.Host, ref group.Ref, req *call.ListOpen) {
 	if m.lead == nil {
 		h.Reply(ref, nil, h.NotLeader())
 	} else if r := (&reader{ref: ref, led: true, open: req}); m.take(h, r) {
@@ -248,7 +247,7 @@ func (m *Machine) listOpen(h host.Group, ref group.Ref, req *call.ListOpen) {
 	}
 }
 
-func (m *Machine) openOffsets(h host.Group, req *call.ListOpen) *call.OpenOffsets {
+func (m *Machine) openOffsets(h group.Host, req *call.ListOpen) *call.OpenOffsets {
 	open, from, to := &m.st.outbox.Open, req.From, min(cmp.Or(req.To, m.st.next), m.st.next)
 	if req.Retained {
 		from = max(from, m.st.readStart())
@@ -293,11 +292,11 @@ type ScheduleStatus struct {
 func (m *Machine) Outbox() *outbox.State { return &m.st.outbox }
 
 // ScheduleStatus returns false unless this replica leads a staging partition.
-func (m *Machine) ScheduleStatus(given group.Host) (ScheduleStatus, bool) {
+func (m *Machine) ScheduleStatus(h group.Host) (ScheduleStatus, bool) {
 	if m.lead == nil || m.lead.transfers.releaser == nil {
 		return ScheduleStatus{}, false
 	}
-	h, w := m.host.Of(given), &m.lead.transfers
+	w := &m.lead.transfers
 	now, _ := h.ClusterTime()
 	s := ScheduleStatus{Pending: w.releaser.Pending(), Overdue: w.releaser.Overdue(now),
 		PendingBytes: w.releaser.PendingBytes(), LoadedBytes: int64(w.releaser.LoadedBytes())}
@@ -310,7 +309,7 @@ func (m *Machine) ScheduleStatus(given group.Host) (ScheduleStatus, bool) {
 // stagingLog implements schedule.Log.
 type stagingLog struct {
 	*Machine
-	h host.Group
+	h group.Host
 }
 
 func (s stagingLog) LogStart() model.Offset { return s.st.readStart() }

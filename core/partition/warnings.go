@@ -1,11 +1,11 @@
 package partition
 
 import (
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 )
 
 // warnings lists the background work that has paused or failed, unless the status has a field for it.
-func (m *Machine) warnings(h host.Group) (found []string) {
+func (m *Machine) warnings(h group.Host) (found []string) {
 	l := m.lead
 	if l == nil {
 		return nil

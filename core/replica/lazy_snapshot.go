@@ -18,11 +18,7 @@ func (s *LazySnapshot) Pieces() wire.Pieces {
 	if r == nil {
 		return s.pieces
 	}
-	if sharing, ok := r.machine.(interface{ SnapshotPieces() wire.Pieces }); ok {
-		s.pieces = sharing.SnapshotPieces()
-	} else {
-		s.pieces = wire.Pieces{r.machine.Snapshot()}
-	}
+	s.pieces = r.machine.SnapshotPieces()
 	s.replica, r.unencoded = nil, nil
 	return s.pieces
 }

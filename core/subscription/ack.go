@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // serveAck judges each partition as far as the leader's memory goes; the fence
 // is judged by apply. What apply has to see goes into the next Ack entry.
-func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
+func (m *Machine) serveAck(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
 	if len(req.UpTo)+len(req.Offsets) == 0 {
 		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
@@ -108,14 +108,13 @@ func endsOf(list []call.PartitionOffset) map[model.Partition]model.Offset {
 }
 
 // flushAcks proposes all acks that wait, as one entry, unless one is under way.
-func (m *Machine) flushAcks(h host.Group) {
+func (m *Machine) flushAcks(h group.Host) {
 	l := m.lead
 	if l == nil || l.acking || len(l.acks) == 0 {
 		return
 	}
 	waits, limit := m.takeAcks(h)
-	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit}
-	c.partial = compat.Active(h.Catalog()) >= compat.V4
+	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit, partial: true}
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
 		if req.WhileLeased || m.checksDeliveries(w.id) {
@@ -127,7 +126,7 @@ func (m *Machine) flushAcks(h host.Group) {
 	m.flushAcks(h) // if that failed, no entry will flush the acks that it left out
 }
 
-func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outcome) {
+func (m *Machine) ackApplied(h group.Host, p *proposal, c *ackCommand, out outcome) {
 	m.lead.acking = false
 	for i, w := range p.waits {
 		for j, place := range w.places {
@@ -161,7 +160,7 @@ func (ls *leadSubscription) awaitsAcks() bool {
 const maxDelay = time.Hour
 
 // serveNack gives messages back.
-func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
+func (m *Machine) serveNack(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
 	switch {
 	case len(req.Offsets) == 0:
 		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
@@ -176,7 +175,7 @@ func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSub
 }
 
 // serveExtend renews a session and sets the deadlines of leases.
-func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
+func (m *Machine) serveExtend(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
 	if err := checkExtension(req.Extension); err != nil {
 		m.finish(h, w, nil, err)
 		return
@@ -213,7 +212,7 @@ type extendedLeases struct {
 }
 
 func (m *Machine) extendLeases(
-	h host.Group, st *subscription, ls *leadSubscription, req *call.ExtendLeases,
+	h group.Host, st *subscription, ls *leadSubscription, req *call.ExtendLeases,
 ) (extendedLeases, *model.Error) {
 	ls.renew(req.Member, h.Now())
 	t := m.terms(h, st.id)

@@ -3,9 +3,10 @@ package subscription
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -113,7 +114,7 @@ func (d *orderedDelivery) partitionChanged(p model.Partition) {
 func (d *orderedDelivery) partitionsAdded() { d.active = activePartitions{} }
 
 // beginIdleGrant returns the idle part of a member's next grant, or nil if the grant cannot have one.
-func (d *orderedDelivery) beginIdleGrant(h host.Group, req *call.Grant, allowed *allowance, t *terms) *call.IdleGrant {
+func (d *orderedDelivery) beginIdleGrant(h group.Host, req *call.Grant, allowed *allowance, t *terms) *call.IdleGrant {
 	s := d.session(req.Member)
 	previous := s.grantID
 	s.grantID = 0

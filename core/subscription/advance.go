@@ -3,7 +3,8 @@ package subscription
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -11,7 +12,7 @@ import (
 func encode(e *entry) []byte { return wire.Encode(e) }
 
 // applied follows the application of a command proposed in this leadership.
-func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
+func (m *Machine) applied(h group.Host, p *proposal, out outcome) {
 	switch c := p.command.(type) {
 	case *ackCommand:
 		m.ackApplied(h, p, c, out)
@@ -78,13 +79,13 @@ func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
 	}
 }
 
-func (m *Machine) failuresApplied(h host.Group, p *proposal, c failingCommand, out *outcome) {
+func (m *Machine) failuresApplied(h group.Host, p *proposal, c failingCommand, out *outcome) {
 	if st := m.state.subscriptions[subscriptionOf(c)]; st != nil {
 		m.scope(st).observeFailures(h, p, c, out)
 	}
 }
 
-func (m *Machine) structuralApplied(h host.Group, id model.SubscriptionID) {
+func (m *Machine) structuralApplied(h group.Host, id model.SubscriptionID) {
 	ls := m.lead.subscription(id)
 	ls.busy = 0
 	if st := m.state.subscriptions[id]; st != nil {
@@ -98,7 +99,7 @@ func (m *Machine) structuralApplied(h host.Group, id model.SubscriptionID) {
 
 // settle proposes what is due, serves the parked requests again, and proposes
 // what they asked for.
-func (m *Machine) settle(h host.Group, id model.SubscriptionID) {
+func (m *Machine) settle(h group.Host, id model.SubscriptionID) {
 	m.advance(h, id)
 	ls := m.lead.subscriptions[id]
 	if ls == nil || len(ls.parked) == 0 {
@@ -121,7 +122,7 @@ func (m *Machine) settle(h host.Group, id model.SubscriptionID) {
 
 // advance proposes the structural command a subscription needs most, unless one
 // is under way.
-func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
+func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
 	ls := m.lead.subscriptions[id]
 	if ls == nil {
 		return
@@ -154,7 +155,7 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 }
 
 // adoptSettings corrects the timers of a leader that began without the subscription's settings.
-func (s scope) adoptSettings(h host.Group) {
+func (s scope) adoptSettings(h group.Host) {
 	if !s.ls.awaitsSettings {
 		return
 	}
@@ -165,7 +166,7 @@ func (s scope) adoptSettings(h host.Group) {
 	}
 }
 
-func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubscription) command {
+func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubscription) command {
 	st := m.state.subscriptions[id]
 	def, known := h.Catalog().SubscriptionByID(id)
 	switch {
@@ -203,7 +204,7 @@ func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubs
 	return nil
 }
 
-func initFrom(h host.Group, def *model.Subscription) command {
+func initFrom(h group.Host, def *model.Subscription) command {
 	c := &initCommand{id: def.ID, ref: def.Ref(), topic: def.Topic, mode: def.Settings.Mode,
 		keyed: def.Settings.KeyOrdered, born: h.Catalog().Version(), changed: def.Changed,
 		cursors: make([]model.Offset, partitionsOf(h, def))}
@@ -212,7 +213,7 @@ func initFrom(h host.Group, def *model.Subscription) command {
 }
 
 // leavesDue lists the sessions whose end is asked for or whose time is up.
-func (m *Machine) leavesDue(h host.Group, st *subscription, ls *leadSubscription) (due []leaving) {
+func (m *Machine) leavesDue(h group.Host, st *subscription, ls *leadSubscription) (due []leaving) {
 	timeout := m.terms(h, st.id).session
 	for _, mb := range st.members {
 		s, l := ls.sessions[mb.id], leaving{mb.id, mb.joined}

@@ -3,7 +3,8 @@ package subscription
 import (
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -65,7 +66,7 @@ func (b *backlog) room(session uint64, t *terms) uint64 {
 }
 
 // backlog returns the current summary of a shared subscription.
-func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
+func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
 	now, cached := h.Now(), &d.summaries.all
 	if !t.admits.Failed {
 		cached = &d.summaries.untried
@@ -207,7 +208,7 @@ func (pb *partitionBacklog) unavailable(p notedPartition, session uint64, now mo
 	return out
 }
 
-func (d *sharedDelivery) memberStatus(h host.Group, mb *member) memberStatus {
+func (d *sharedDelivery) memberStatus(h group.Host, mb *member) memberStatus {
 	t := d.m.terms(h, d.st.id)
 	b := d.backlog(h, &t)
 	return memberStatus{leased: b.member(mb.joined).leased, isolated: b.isolates(mb.joined)}

@@ -6,6 +6,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
+// SnapshotPieces implements group.Machine.
+func (m *Machine) SnapshotPieces() wire.Pieces { return wire.Pieces{m.Snapshot()} }
+
 // BackupState returns the coordinator's manifest, or nil if it has nothing to restore. Members,
 // leases, delivery attempts and dead-letter producers are not part of it.
 func (m *Machine) BackupState() []byte {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/internal/breaker"
@@ -130,7 +130,7 @@ func (s *subscription) succeed(item ackItem) {
 }
 
 // controlDue returns the command that a pause or the breaker needs now, or nil.
-func (s scope) controlDue(h host.Group) command {
+func (s scope) controlDue(h group.Host) command {
 	st, gate := s.st, &s.ls.gate
 	t := s.m.terms(h, st.id)
 	switch {
@@ -152,20 +152,19 @@ func (s scope) controlDue(h host.Group) command {
 	return nil
 }
 
-func (s scope) mustOpen(h host.Group) bool {
+func (s scope) mustOpen(h group.Host) bool {
 	d := s.m.delivery(s.st)
 	return s.ls.gate.MustOpen(h.Now(), breaker.Backlog{
 		OldestLease: d.oldestLease,
 		HasUntried:  func() bool { return d.hasUntried(h) },
-		Failed:      s.st.countSearchable(h),
+		Failed:      s.st.countSearchable(),
 	})
 }
 
 // countSearchable returns the number of failed messages that the breaker may try at a quick pace.
-func (s *subscription) countSearchable(h host.Group) (failed uint64) {
+func (s *subscription) countSearchable() (failed uint64) {
 	// In ordered mode, scheduled probes soon reach the one failed message of each partition.
-	// Before cluster version 7, their failures in a search would use attempts.
-	if !s.shared() || compat.Active(h.Catalog()) < compat.V7 {
+	if !s.shared() {
 		return 0
 	}
 	for i := range s.partitions {
@@ -177,7 +176,7 @@ func (s *subscription) countSearchable(h host.Group) (failed uint64) {
 // forceDeadLetter gives up on a message that has failed as a scheduled probe twice. No untried message is
 // left, and this one keeps those behind it from being tried. It waits until the message has failed as often as the
 // subscription allows.
-func (s scope) forceDeadLetter(h host.Group, t *terms) command {
+func (s scope) forceDeadLetter(h group.Host, t *terms) command {
 	at, f := s.ls.blocking, (*failure)(nil)
 	if at != nil {
 		f = s.st.partitions[at.partition].failure(at.offset)
@@ -195,7 +194,7 @@ func (s scope) forceDeadLetter(h host.Group, t *terms) command {
 }
 
 // syncBreaker updates the leader's memory after entries that may have changed the breaker or ended probes.
-func (s scope) syncBreaker(h host.Group) {
+func (s scope) syncBreaker(h group.Host) {
 	s.ls.gate.Sync(&s.st.breaker, h.Now())
 	if !s.st.breaker.Open {
 		s.ls.blocking = nil
@@ -216,7 +215,7 @@ func (s scope) syncBreaker(h host.Group) {
 			return true
 		}
 		note := s.noted(p.Partition).notes.edit(p.Offset)
-		if note.failedProbeOf == s.st.breaker.OpenedAt && s.m.delivery(s.st).blocksOthers(h, at) {
+		if note.failedProbeOf == s.st.breaker.OpenedAt && s.m.delivery(s.st).blocksOthers(at) {
 			s.ls.blocking = &at
 		}
 		note.failedProbeOf = s.st.breaker.OpenedAt
@@ -225,18 +224,18 @@ func (s scope) syncBreaker(h host.Group) {
 }
 
 // blocksOthers implements delivery.
-func (d *sharedDelivery) blocksOthers(_ host.Group, at place) bool {
+func (d *sharedDelivery) blocksOthers(at place) bool {
 	return d.st.partitions[at.partition].leases.HasSuccessor(at.offset)
 }
 
-// blocksOthers implements delivery. Before cluster version 7, a probe does not report the end of its log.
-func (d *orderedDelivery) blocksOthers(h host.Group, at place) bool {
+// blocksOthers implements delivery.
+func (d *orderedDelivery) blocksOthers(at place) bool {
 	mem := d.at(at.partition)
-	return max(mem.delivered, mem.logEnd) > at.offset+1 || compat.Active(h.Catalog()) < compat.V7
+	return max(mem.delivered, mem.logEnd) > at.offset+1
 }
 
 // delivered charges new leases to the breaker. With isProbe, the ranges have one message.
-func (s scope) delivered(h host.Group, member model.MemberID, ranges []call.Range, messages uint64, isProbe bool) {
+func (s scope) delivered(h group.Host, member model.MemberID, ranges []call.Range, messages uint64, isProbe bool) {
 	if !isProbe || !s.st.breaker.Open || len(ranges) == 0 {
 		s.ls.gate.Delivered(h.Now(), messages)
 		return
@@ -249,7 +248,7 @@ func (s scope) delivered(h host.Group, member model.MemberID, ranges []call.Rang
 	if probe.Failures > 0 {
 		s.noted(r.Partition).notes.edit(r.From).probedIn = s.ls.gate.Round()
 	}
-	number := s.ls.gate.ProbeSent(h.Now(), probe, s.st.countSearchable(h))
+	number := s.ls.gate.ProbeSent(h.Now(), probe, s.st.countSearchable())
 	// The new probe may succeed, so an earlier judgment is void.
 	s.ls.blocking = nil
 	if session := s.ls.sessions[member]; session != nil {
@@ -282,7 +281,7 @@ func (s scope) nextQuota(now model.Mono) model.Mono {
 	return at
 }
 
-func (m *Machine) breakerApplied(h host.Group, c *breakerCommand) {
+func (m *Machine) breakerApplied(h group.Host, c *breakerCommand) {
 	if st := m.state.subscriptions[c.id]; st != nil {
 		if c.action == breakerOpen && st.breaker.Open {
 			h.Note(fmt.Sprintf("subscription %s: the circuit breaker is open, because messages fail and none succeeds", st.ref))
@@ -294,7 +293,7 @@ func (m *Machine) breakerApplied(h host.Group, c *breakerCommand) {
 	m.structuralApplied(h, c.id)
 }
 
-func (s scope) describeBreaker(h host.Group) call.BreakerStatus {
+func (s scope) describeBreaker(h group.Host) call.BreakerStatus {
 	b, gate := &s.st.breaker, &s.ls.gate
 	if !b.Enabled {
 		return call.BreakerStatus{}

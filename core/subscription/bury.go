@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
@@ -65,7 +64,7 @@ type asked struct {
 }
 
 // bury takes every partition's dead letters one step further.
-func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
+func (m *Machine) bury(h group.Host, st *subscription, ls *leadSubscription) {
 	t, room := m.terms(h, st.id), letterRoom{}
 	if t.discards {
 		m.discardExhausted(h, st, ls, &t)
@@ -148,7 +147,7 @@ func (ls *leadSubscription) lettersUnderWay() (n int) {
 
 // publishLetter sends the copy. Only a catalog at least as new as the one that
 // named the topic may say that it is gone.
-func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partition, b *burial) {
+func (m *Machine) publishLetter(h group.Host, st *subscription, p model.Partition, b *burial) {
 	mv := st.partitions[p].letters.move
 	switch target, status := outbox.Resolve(h.Catalog(), mv.topic, mv.partition, mv.born); status {
 	case outbox.TargetFound:
@@ -162,7 +161,7 @@ func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partitio
 }
 
 // openLetter gets the producer, then the message.
-func (m *Machine) openLetter(h host.Group, st *subscription, p model.Partition, b *burial, offset model.Offset) {
+func (m *Machine) openLetter(h group.Host, st *subscription, p model.Partition, b *burial, offset model.Offset) {
 	source, ok := h.Catalog().TopicByID(st.topic)
 	if _, to := m.letterTopic(h, st); !ok || !to || int(p) >= len(source.Partitions) {
 		b.retryAt = h.Now().Add(buryRetry)
@@ -176,7 +175,7 @@ func (m *Machine) openLetter(h host.Group, st *subscription, p model.Partition, 
 	m.ask(h, st.id, p, b, source.Partitions[p], &call.Read{Offset: offset, MaxBytes: 1})
 }
 
-func (m *Machine) letterTopic(h host.Group, st *subscription) (*model.Topic, bool) {
+func (m *Machine) letterTopic(h group.Host, st *subscription) (*model.Topic, bool) {
 	def, ok := h.Catalog().SubscriptionByID(st.id)
 	if !ok {
 		return nil, false
@@ -185,7 +184,7 @@ func (m *Machine) letterTopic(h host.Group, st *subscription) (*model.Topic, boo
 	return t, ok && len(t.Partitions) > 0
 }
 
-func (m *Machine) ask(h host.Group, id model.SubscriptionID, p model.Partition, b *burial,
+func (m *Machine) ask(h group.Host, id model.SubscriptionID, p model.Partition, b *burial,
 	g model.GroupID, req call.Request) {
 	m.lastAsk++
 	b.ask = m.lastAsk
@@ -194,8 +193,7 @@ func (m *Machine) ask(h host.Group, id model.SubscriptionID, p model.Partition, 
 }
 
 // AskDone implements group.Asker.
-func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err *model.Error) {
-	h := m.host.Of(given)
+func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *model.Error) {
 	if m.lead == nil {
 		return
 	}
@@ -258,7 +256,7 @@ func startsWithGapAt(res *call.ReadResult, offset model.Offset) bool {
 }
 
 // beginLetter makes the copy of a message that was read and replicates its move.
-func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition, b *burial,
+func (m *Machine) beginLetter(h group.Host, st *subscription, p model.Partition, b *burial,
 	res *extracted) *model.Error {
 	part, t := &st.partitions[p], m.terms(h, st.id)
 	offset, condemned := part.condemned(&t)
@@ -293,7 +291,7 @@ func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition,
 	return nil
 }
 
-func letterAttributes(h host.Group, st *subscription, p model.Partition, res *extracted, f *failure,
+func letterAttributes(h group.Host, st *subscription, p model.Partition, res *extracted, f *failure,
 	t *terms) []batch.Attribute {
 	ref, topic, offset, own := st.ref, "", res.offset, res.message.Attributes
 	isPlacedByPublisher := false
@@ -337,7 +335,7 @@ func letterAttributes(h host.Group, st *subscription, p model.Partition, res *ex
 }
 
 // endLetter replicates the end of a move.
-func (m *Machine) endLetter(h host.Group, st *subscription, p model.Partition, b *burial, lost bool) {
+func (m *Machine) endLetter(h group.Host, st *subscription, p model.Partition, b *burial, lost bool) {
 	mv := st.partitions[p].letters.move
 	b.busy = m.propose(h, &letteredCommand{id: st.id, source: p, topic: mv.topic, target: mv.partition,
 		sequence: mv.sequence, lost: lost})
@@ -347,7 +345,7 @@ func (m *Machine) endLetter(h host.Group, st *subscription, p model.Partition, b
 }
 
 // letterApplied goes on after a move's beginning or end. written: the letter is in its topic.
-func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.Partition, written bool) {
+func (m *Machine) letterApplied(h group.Host, id model.SubscriptionID, p model.Partition, written bool) {
 	if ls := m.lead.subscriptions[id]; ls != nil {
 		if b := ls.burials[p]; b != nil {
 			if b.busy = false; written {
@@ -367,7 +365,7 @@ func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.P
 const waitsAfter = 10 * time.Second
 
 // waits says why a dead letter is not in its topic; empty: it is not for long.
-func (m *Machine) waits(h host.Group, st *subscription, b *burial) string {
+func (m *Machine) waits(h group.Host, st *subscription, b *burial) string {
 	def, ok := h.Catalog().SubscriptionByID(st.id)
 	if b == nil || !ok || def.Settings.DeadLetterTopic == "" {
 		return ""
@@ -391,7 +389,7 @@ func (m *Machine) waits(h host.Group, st *subscription, b *burial) string {
 
 // noteWaiting tells the operator when a subscription's dead letters begin to
 // wait, of the first of them, and when none does any more.
-func (m *Machine) noteWaiting(h host.Group, st *subscription, ls *leadSubscription) {
+func (m *Machine) noteWaiting(h group.Host, st *subscription, ls *leadSubscription) {
 	if len(ls.burials) == 0 && !ls.notedWaiting {
 		return
 	}
@@ -414,8 +412,7 @@ func (m *Machine) noteWaiting(h host.Group, st *subscription, ls *leadSubscripti
 
 // DeadLettersWaiting counts messages out of attempts in the partitions whose
 // dead letters wait, as long as this replica leads.
-func (m *Machine) DeadLettersWaiting(given group.Host) int {
-	h := m.host.Of(given)
+func (m *Machine) DeadLettersWaiting(h group.Host) int {
 	if m.lead == nil {
 		return 0
 	}

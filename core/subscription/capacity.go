@@ -13,11 +13,10 @@ import (
 
 // NoteUsage reports how full a coordinator is, and its subscriptions that expire soon. Only the leader reports.
 // snapshotBytes is the size of its state at the last checkpoint, or 0.
-func NoteUsage(m *Machine, given group.Host, snapshotBytes int, usage *capacity.Usage, expiring *expiry.Notices) {
+func NoteUsage(m *Machine, h group.Host, snapshotBytes int, usage *capacity.Usage, expiring *expiry.Notices) {
 	if m.lead == nil {
 		return
 	}
-	h := m.host.Of(given)
 	consumergroup.NoteUsage(m.groups, usage)
 	// Only requests that need room renew the weight, so it can outlast deleted subscriptions. The snapshot is current,
 	// but includes the consumer groups.

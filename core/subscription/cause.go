@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -100,35 +100,30 @@ func (v *reasonCommand) Code(c *wire.Codec) {
 
 // withReason returns the entry for a command. A command that counts attempts is a nack if a
 // request waits for it, and an expiry otherwise.
-func (m *Machine) withReason(h host.Group, c command, waits []*wait) command {
+func (m *Machine) withReason(h group.Host, c command, waits []*wait) command {
 	inner, ok := c.(failingCommand)
 	if !ok {
 		return c
 	}
-	why, supported := reason{cause: causeTimedOut}, compat.Active(h.Catalog()) >= compat.V3
-	if members, ok := c.(*membersCommand); ok {
-		why.cause, supported = causeMemberLost, supported && len(members.died) > 0
+	members, isMembers := c.(*membersCommand)
+	if isMembers && len(members.died) == 0 {
+		return c // no delivery fails
+	}
+	why := reason{cause: causeTimedOut}
+	if isMembers {
+		why.cause = causeMemberLost
 	} else if len(waits) > 0 {
 		req := waits[0].req.(*call.NackCursors)
-		// A detail proves that the version is active, even if the local catalog lags.
-		why, supported = m.nackReason(h, waits[0], req.Detail), supported || req.Detail != nil
+		why = m.nackReason(h, waits[0], req.Detail)
 		if req.MemberLost {
-			why.cause, supported = causeMemberLost, true
+			why.cause = causeMemberLost
 		}
 	}
-	// A breaker proves that version 6 is active, too, and needs the limit to keep its budget.
-	st := m.state.subscriptions[subscriptionOf(inner)]
-	members, isMembers := c.(*membersCommand)
-	failsAny := !isMembers || len(members.died) > 0
-	if failsAny && st != nil && (st.breaker.Enabled || compat.Active(h.Catalog()) >= compat.V6) {
-		supported = true
+	if st := m.state.subscriptions[subscriptionOf(inner)]; st != nil {
 		why.timed = true
 		why.attempts = m.terms(h, st.id).attempts
 		why.deferred = len(waits) > 0 && isDeferral(waits[0].req.(*call.NackCursors))
-		why.excusesTripping = st.breaker.Enabled && compat.Active(h.Catalog()) >= compat.V7
-	}
-	if !supported {
-		return c
+		why.excusesTripping = st.breaker.Enabled
 	}
 	return &reasonCommand{inner, why}
 }
@@ -152,7 +147,7 @@ func isDeferral(req *call.NackCursors) bool { return req.Delay > call.AtOnce && 
 
 // nackReason leaves the text out while the state is half full. Texts stay in the state for as long
 // as a dead-letter topic accepts nothing.
-func (m *Machine) nackReason(h host.Group, w *wait, detail *call.NackDetail) reason {
+func (m *Machine) nackReason(h group.Host, w *wait, detail *call.NackDetail) reason {
 	why := reason{cause: causeNacked, attempts: m.terms(h, w.id).attempts}
 	if detail == nil {
 		return why

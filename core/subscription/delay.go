@@ -5,17 +5,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// The leader times redelivery delays and leases on its monotonic clock. From cluster
-// version 2 on, the log also records when a delay or a long extension ends, by the log's
-// age clock, and a new leader resumes these timers. Other leases need no record, because a
-// new leader gives each a full ack deadline.
+// The leader times redelivery delays and leases on its monotonic clock. The log also records when a delay or a long
+// extension ends, by the log's age clock, and a new leader resumes these timers. Other leases need no record, because
+// a new leader gives each a full ack deadline.
 
 // nackCommand applies a nack and records when its messages may be redelivered.
 type nackCommand struct {
@@ -129,26 +128,23 @@ func (v *extendCommand) apply(s *state) outcome {
 func (p *partition) extended() bool { return p.extension.fence == p.fence && p.extension.to > p.cursor }
 
 // nackTerms returns the subscription's terms with a nack's own delay as the backoff.
-func (m *Machine) nackTerms(h host.Group, id model.SubscriptionID, delay time.Duration) terms {
+func (m *Machine) nackTerms(h group.Host, id model.SubscriptionID, delay time.Duration) terms {
 	t := m.terms(h, id)
 	t.minBackoff, t.maxBackoff = cmp.Or(delay, t.minBackoff), cmp.Or(delay, t.maxBackoff)
 	return t
 }
 
-// proposeNack proposes a nack, with its delay if the cluster version allows that.
-func (m *Machine) proposeNack(h host.Group, w *wait, nack failingCommand, delay time.Duration) {
-	if compat.Active(h.Catalog()) >= compat.V2 {
-		t := m.nackTerms(h, w.id, delay)
-		nack = &nackCommand{nack, t.minBackoff, t.maxBackoff}
-	}
-	m.proposeFor(h, nack, w)
+// proposeNack proposes a nack, with its delay.
+func (m *Machine) proposeNack(h group.Host, w *wait, nack failingCommand, delay time.Duration) {
+	t := m.nackTerms(h, w.id, delay)
+	m.proposeFor(h, &nackCommand{nack, t.minBackoff, t.maxBackoff}, w)
 }
 
 // maxExcusedBackoffs bounds how far excused failures lengthen a delay, which must not outlast the outage by much.
 const maxExcusedBackoffs = 4
 
 // startDelays starts the leader's timers for a nack that was just applied.
-func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack failingCommand, out *outcome,
+func (m *Machine) startDelays(h group.Host, id model.SubscriptionID, nack failingCommand, out *outcome,
 	delay time.Duration,
 ) {
 	t := m.nackTerms(h, id, delay)
@@ -171,7 +167,7 @@ func (m *Machine) startDelays(h host.Group, id model.SubscriptionID, nack failin
 // recordsExtension reports whether an extension must be in the log to last through a failover. With exactly-once
 // delivery all must, because the ack deadline could be lowered before it. So must those of a share consumer, whose
 // leases get no new deadline.
-func (m *Machine) recordsExtension(h host.Group, st *subscription, member model.MemberID, by time.Duration) bool {
+func (m *Machine) recordsExtension(h group.Host, st *subscription, member model.MemberID, by time.Duration) bool {
 	recordsAll := st.exactlyOnce.on || st.member(member).isShareConsumer()
 	return by > m.terms(h, st.id).ack || (recordsAll && by > 0)
 }
@@ -179,7 +175,7 @@ func (m *Machine) recordsExtension(h host.Group, st *subscription, member model.
 // finishExtend answers a member's request that extended the leases in c. It writes an entry only if the extension must
 // be recorded, or replaces a recorded one.
 func (m *Machine) finishExtend(
-	h host.Group, w *wait, st *subscription, member model.MemberID, c *extendCommand, resp call.Response,
+	h group.Host, w *wait, st *subscription, member model.MemberID, c *extendCommand, resp call.Response,
 ) {
 	if !m.recordsExtension(h, st, member, c.by) {
 		c.by = 0
@@ -191,7 +187,7 @@ func (m *Machine) finishExtend(
 			return !part.extended()
 		})
 	}
-	if len(c.items) == 0 || compat.Active(h.Catalog()) < compat.V2 {
+	if len(c.items) == 0 {
 		m.confirm(h, w, resp, nil)
 	} else {
 		w.said = &said{resp: resp}
@@ -202,19 +198,19 @@ func (m *Machine) finishExtend(
 }
 
 // untilAge converts a time of the age clock to this leader's monotonic clock.
-func (m *Machine) untilAge(h host.Group, at model.Wall) model.Mono {
+func (m *Machine) untilAge(h group.Host, at model.Wall) model.Mono {
 	return max(1, h.Now().Add(max(0, time.Duration(at-m.age(h)))))
 }
 
 // age returns the age clock of an entry that is proposed now.
-func (m *Machine) age(h host.Group) model.Wall {
+func (m *Machine) age(h group.Host) model.Wall {
 	clock := m.lead.clock
 	clock.Move(m.lead.source.Stamp(h, &clock))
 	return clock.Aged
 }
 
 // resumeDelays replaces the notes of an earlier leadership with the recorded delays.
-func (m *Machine) resumeDelays(h host.Group, st *subscription) {
+func (m *Machine) resumeDelays(h group.Host, st *subscription) {
 	for p := range st.partitions {
 		part := m.noted(st, model.Partition(p))
 		for i := range part.failed {

@@ -2,7 +2,7 @@ package subscription
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -61,7 +61,7 @@ func (l *leasePlan) held(n model.Partition) (out intervals) {
 }
 
 // passDeletedLetter takes a deleted range as acked, whose first message was to become a dead letter.
-func (m *Machine) passDeletedLetter(h host.Group, st *subscription, n model.Partition, deleted interval) {
+func (m *Machine) passDeletedLetter(h group.Host, st *subscription, n model.Partition, deleted interval) {
 	if st.keyed { // members may hold the others, and pulls pass the rest
 		deleted.to = min(deleted.to, deleted.from+1)
 	}
@@ -71,7 +71,7 @@ func (m *Machine) passDeletedLetter(h host.Group, st *subscription, n model.Part
 
 // passDeletedLetters takes the messages below a log's start as acked that were to become dead letters. Thousands can
 // wait for a dead-letter topic until retention deletes them, and they hold up the later ones.
-func (m *Machine) passDeletedLetters(h host.Group, st *subscription, n model.Partition, start model.Offset) {
+func (m *Machine) passDeletedLetters(h group.Host, st *subscription, n model.Partition, start model.Offset) {
 	part, t := &st.partitions[n], m.terms(h, st.id)
 	var deleted intervals
 	for i := range part.failed[:part.failedAt(start)] {

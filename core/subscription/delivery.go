@@ -5,10 +5,11 @@ import (
 	"maps"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/health"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
@@ -18,32 +19,32 @@ import (
 // this takes. The Machine handles sessions, waiting requests, proposals and dead letters.
 type delivery interface {
 	// resume takes over from an earlier leader.
-	resume(h host.Group, t *terms)
+	resume(h group.Host, t *terms)
 	// restartTimers repeats the part of resume that depends on the ack deadline.
-	restartTimers(h host.Group, t *terms)
+	restartTimers(h group.Host, t *terms)
 	// check runs before any request is served, and rejects those that the mode does not support.
-	check(h host.Group, req call.Request) *model.Error
+	check(h group.Host, req call.Request) *model.Error
 
 	// grant returns what a member may read. With neither result, the request waits for the
 	// structural command in progress.
-	grant(h host.Group, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
+	grant(h group.Host, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
 	// hasUngranted reports whether a member may read below a granted offset or in another partition.
-	hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool
+	hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool
 	// deliver starts to record a delivery. If it asks for a ReadIndex or proposes a skip,
 	// finishDeliver follows.
-	deliver(h host.Group, w *wait, req *call.Deliver)
-	finishDeliver(h host.Group, w *wait, req *call.Deliver)
+	deliver(h group.Host, w *wait, req *call.Deliver)
+	finishDeliver(h group.Host, w *wait, req *call.Deliver)
 	// skipped follows an entry that moved cursors up to the start of the log.
 	skipped(ranges []call.Range)
 	// checkDelivered rejects an ack of undelivered messages, unless Apply does that.
 	checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error
-	nack(h host.Group, w *wait, req *call.NackCursors)
+	nack(h group.Host, w *wait, req *call.NackCursors)
 	// extend sets the time left for leases to t.ack.
-	extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error)
+	extend(h group.Host, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error)
 	// report takes a member's report, and returns the partitions of its assignment.
-	report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition
+	report(h group.Host, req *call.ReportMember, t *terms) []call.AssignedPartition
 	// seeked follows an entry that moved cursors. Consumers that do not learn of it still have the unfinished messages.
-	seeked(h host.Group, unfinished []deliveredMessage, t *terms)
+	seeked(h group.Host, unfinished []deliveredMessage, t *terms)
 	// lapsed follows an entry that counted the attempts of leases which Apply does not know of.
 	lapsed(c *lapseCommand, out *outcome, nacked bool)
 	// partitionChanged and partitionsAdded follow entries that change partitions without a new generation.
@@ -53,12 +54,12 @@ type delivery interface {
 	// deadline returns when expire or assign next has work.
 	deadline(t *terms) model.Mono
 	// expire proposes the end of the leases that are due.
-	expire(h host.Group)
+	expire(h group.Host)
 	// nextChance returns when the passing of time may next give a waiting pull messages.
-	nextChance(h host.Group) model.Mono
+	nextChance(h group.Host) model.Mono
 
 	// assign returns the partitions that get a new owner now.
-	assign(h host.Group) []change
+	assign(h group.Host) []change
 	// awaitsMembers reports whether an ack or a report may allow an assignment, or end the wait after a seek.
 	awaitsMembers() bool
 	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
@@ -76,17 +77,17 @@ type delivery interface {
 	// succeeded takes an ack of a message, before it is proposed.
 	succeeded(now model.Mono, at place)
 	// minDelay returns the least time before a failed message's next attempt.
-	minDelay(h host.Group, f *failure, t *terms) time.Duration
+	minDelay(h group.Host, f *failure, t *terms) time.Duration
 	// blocksOthers reports whether a later message is known to wait for this one.
-	blocksOthers(h host.Group, at place) bool
+	blocksOthers(at place) bool
 	// renewUnread returns the call's UnreadExtended.Deliveries.
-	renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64
+	renewUnread(h group.Host, req *call.ExtendUnreadLeases) []uint64
 	// hasUntried reports whether a breaker's search has messages left.
-	hasUntried(h host.Group) bool
+	hasUntried(h group.Host) bool
 	// leasedEnds returns where the leases end that Apply does not know of.
 	leasedEnds() []place
 
-	memberStatus(h host.Group, mb *member) memberStatus
+	memberStatus(h group.Host, mb *member) memberStatus
 	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
 	audit(a *audit.Report)
 }
@@ -181,7 +182,7 @@ type terms struct {
 // its replica of meta begins again: what was known then holds on, for defaults have no limits.
 // Where nothing was, as with who begins to lead there, members have the longest times that
 // could be theirs.
-func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
+func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
 	ls := m.lead.subscription(id)
 	if def, ok := h.Catalog().SubscriptionByID(id); ok {
 		ls.settings, ls.known = def.Settings, true
@@ -211,7 +212,7 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 }
 
 // memberTerms returns the terms of a member's pull, which can ask for fewer messages than the subscription allows.
-func (m *Machine) memberTerms(h host.Group, st *subscription, id model.MemberID, inFlight uint32) terms {
+func (m *Machine) memberTerms(h group.Host, st *subscription, id model.MemberID, inFlight uint32) terms {
 	t, ls := m.terms(h, st.id), m.lead.subscription(st.id)
 	if inFlight > 0 {
 		t.member = min(t.member, uint64(inFlight))

@@ -1,7 +1,7 @@
 package subscription
 
 import (
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -71,7 +71,7 @@ func (p *partition) isDiscardable(o model.Offset, attempts uint32) bool {
 }
 
 // discardExhausted proposes to drop the exhausted messages, unless such an entry is under way.
-func (m *Machine) discardExhausted(h host.Group, st *subscription, ls *leadSubscription, t *terms) {
+func (m *Machine) discardExhausted(h group.Host, st *subscription, ls *leadSubscription, t *terms) {
 	if ls.discarding {
 		return
 	}
@@ -94,7 +94,7 @@ func (m *Machine) discardExhausted(h host.Group, st *subscription, ls *leadSubsc
 	}
 }
 
-func (m *Machine) discardApplied(h host.Group, id model.SubscriptionID) {
+func (m *Machine) discardApplied(h group.Host, id model.SubscriptionID) {
 	if ls := m.lead.subscriptions[id]; ls != nil {
 		ls.discarding = false
 	}

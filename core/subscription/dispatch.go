@@ -5,9 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -227,7 +228,7 @@ func (d *sharedDelivery) audit(a *audit.Report) {
 	}
 }
 
-func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
+func (d *sharedDelivery) nextChance(h group.Host) model.Mono {
 	t := d.m.terms(h, d.st.id)
 	at := min(d.backlog(h, &t).expires, d.seekWait.nextDeadline(h.Now()))
 	for _, r := range d.reservations {
@@ -238,7 +239,7 @@ func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 	return at
 }
 
-func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
+func (d *sharedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
 	t = d.limitRetries(h, mb.joined, t)
 	b := d.backlog(h, t)
 	for p := range d.st.partitions {

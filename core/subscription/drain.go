@@ -2,7 +2,7 @@ package subscription
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +25,7 @@ func checkDrain(d *call.Drain) *model.Error {
 }
 
 // noteDrain acts on the drain in a member's report.
-func (m *Machine) noteDrain(h host.Group, st *subscription, s *session, req *call.ReportMember) {
+func (m *Machine) noteDrain(h group.Host, st *subscription, s *session, req *call.ReportMember) {
 	d := req.Report.Drain
 	if d == nil {
 		s.drain = nil

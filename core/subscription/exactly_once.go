@@ -2,7 +2,7 @@ package subscription
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -28,7 +28,7 @@ type exactlyOnce struct {
 func (e *exactlyOnce) needsLedger() bool { return e.on || e.hasConfirmed }
 
 // exactlyOnceChange returns the setting if the state does not have it yet, and otherwise the zero value.
-func (d *sharedDelivery) exactlyOnceChange(h host.Group) exactlyOnceSetting {
+func (d *sharedDelivery) exactlyOnceChange(h group.Host) exactlyOnceSetting {
 	def, ok := h.Catalog().SubscriptionByID(d.st.id)
 	if !ok || (def.Settings.ExactlyOnce == model.On) == d.st.exactlyOnce.on {
 		return exactlyOnceSetting{}
@@ -37,7 +37,7 @@ func (d *sharedDelivery) exactlyOnceChange(h host.Group) exactlyOnceSetting {
 }
 
 // checkConsumer repeats the gateway's check, whose catalog may lag.
-func (d *sharedDelivery) checkConsumer(h host.Group, isSupported bool) *model.Error {
+func (d *sharedDelivery) checkConsumer(h group.Host, isSupported bool) *model.Error {
 	d.m.terms(h, d.st.id) // it refreshes the settings
 	return call.CheckExactlyOnce(d.st.ref, &d.ls.settings, isSupported)
 }

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -196,8 +197,7 @@ func (d *sharedDelivery) suspectStreams(now model.Mono) {
 	}
 }
 
-// inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping;
-// members state their kind from cluster version 7.
+// inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping.
 func (d *sharedDelivery) inheritMembers(now model.Mono) {
 	for i := range d.st.members {
 		if mb := &d.st.members[i]; mb.consumer == call.ConsumerPubSubStream {
@@ -253,7 +253,7 @@ func (s *subscription) hasFailures() bool {
 }
 
 // minDelay implements delivery.
-func (d *sharedDelivery) minDelay(h host.Group, f *failure, t *terms) time.Duration {
+func (d *sharedDelivery) minDelay(h group.Host, f *failure, t *terms) time.Duration {
 	// A subscriber that restarts at a fixed interval would otherwise get the message each time that it is stopping.
 	if f.cause == causeTimedOut && f.attempts > 1 && d.mayHaveStoppingStream() {
 		return time.Duration(h.Rand() % uint64(maxExpiryJitter))
@@ -270,7 +270,7 @@ func (d *sharedDelivery) minDelay(h host.Group, f *failure, t *terms) time.Durat
 }
 
 // minDelay implements delivery.
-func (*orderedDelivery) minDelay(host.Group, *failure, *terms) time.Duration { return 0 }
+func (*orderedDelivery) minDelay(group.Host, *failure, *terms) time.Duration { return 0 }
 
 func (d *sharedDelivery) mayHaveStoppingStream() bool {
 	for _, c := range d.workers { // order: any one decides
@@ -282,7 +282,7 @@ func (d *sharedDelivery) mayHaveStoppingStream() bool {
 }
 
 // limitRetries returns the terms of a member's pull, without the retries that it leaves to other members.
-func (d *sharedDelivery) limitRetries(h host.Group, session uint64, t *terms) *terms {
+func (d *sharedDelivery) limitRetries(h group.Host, session uint64, t *terms) *terms {
 	c, now := d.workers[session], h.Now()
 	// The failures of probes use no attempts.
 	if c == nil || t.probing {
@@ -395,7 +395,7 @@ func (d *sharedDelivery) hasHealthyMember(now model.Mono, b *backlog, choice mem
 }
 
 // offerTrial returns a failing member's occasional retry, if one is due. That is never a message's last attempt.
-func (d *sharedDelivery) offerTrial(h host.Group, c *competing, t *terms) []offered {
+func (d *sharedDelivery) offerTrial(h group.Host, c *competing, t *terms) []offered {
 	if !c.outcomes.isFailing() || h.Now() < c.outcomes.trialAt {
 		return nil
 	}

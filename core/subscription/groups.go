@@ -3,7 +3,6 @@ package subscription
 import (
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -13,14 +12,14 @@ func (m *Machine) Groups() *consumergroup.Machine { return m.groups }
 
 // groupsHost is the host of that machine.
 type groupsHost struct {
-	host.Group
+	group.Host
 	m *Machine
 }
 
-func (m *Machine) forGroups(given group.Host) group.Host {
-	m.groupsHost = groupsHost{m.host.Of(given), m}
+func (m *Machine) forGroups(h group.Host) group.Host {
+	m.groupsHost = groupsHost{h, m}
 	return &m.groupsHost
 }
 
 // Wake implements group.Host. It keeps the subscriptions' time if that is earlier.
-func (h *groupsHost) Wake(at model.Mono) { h.m.note(h.Group, at) }
+func (h *groupsHost) Wake(at model.Mono) { h.m.note(h.Host, at) }

@@ -3,9 +3,9 @@ package subscription
 import (
 	"cmp"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -16,7 +16,7 @@ import (
 // Either wait ends after an ack deadline. None of this is replicated.
 
 // serveReport extends a member's leases, and responds with its assignment.
-func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ReportMember) {
+func (m *Machine) serveReport(h group.Host, w *wait, st *subscription, ls *leadSubscription, req *call.ReportMember) {
 	if err := cmp.Or(checkExtension(req.Extension), checkDrain(req.Report.Drain)); err != nil {
 		m.finish(h, w, nil, err)
 		return
@@ -34,10 +34,8 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	}
 	assignment.Expired = extended.expired
 	assignment.Skipped = ls.skips.list(h.Now(), t.session)
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		assignment.Paused = st.pause.on
-		assignment.AcceptsUnstarted = st.shared()
-	}
+	assignment.Paused = st.pause.on
+	assignment.AcceptsUnstarted = st.shared()
 	if req.Extension != 0 {
 		assignment.ValidFor = min(assignment.ValidFor, req.Extension)
 	}
@@ -67,7 +65,7 @@ type handover struct {
 func (mem *partitionMemory) isMoving() bool { return mem.handover.id != 0 }
 
 // report takes note of what an owner's handlers may still do, and returns its partitions.
-func (d *orderedDelivery) report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition {
+func (d *orderedDelivery) report(h group.Host, req *call.ReportMember, t *terms) []call.AssignedPartition {
 	lastHeld := make(map[model.Partition]model.Offset, len(req.Offsets))
 	for _, o := range req.Offsets {
 		lastHeld[o.Partition] = max(lastHeld[o.Partition], o.Offset)

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -44,7 +44,7 @@ func (s *session) stalledFor(status memberStatus, now model.Mono, ack time.Durat
 	return 0
 }
 
-func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *leadSubscription) {
+func (m *Machine) finishDescribe(h group.Host, w *wait, st *subscription, ls *leadSubscription) {
 	t := m.terms(h, st.id)
 	resp := &call.Description{Generation: st.generation}
 	if t.unused > 0 && len(st.members) == 0 {
@@ -60,29 +60,21 @@ func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *le
 		}
 		resp.Members = append(resp.Members, state)
 	}
-	hasHealth := compat.Active(h.Catalog()) >= compat.V6
 	for i, status := range m.partitionStatuses(h, st) {
 		p, part := model.Partition(i), &st.partitions[i]
 		state := call.CursorState{Partition: p, Cursor: part.cursor, Owner: part.owner, Fence: part.fence,
 			Leased: status.leased, Returned: part.returned}
-		obstacle, text := m.scope(st).obstacle(h, p, status.limit, &t)
-		if state.Waits = text; hasHealth {
-			state.Obstacle = obstacle
-		}
+		state.Obstacle, state.Waits = m.scope(st).obstacle(h, p, status.limit, &t)
 		resp.Cursors = append(resp.Cursors, state)
 	}
-	if hasHealth {
-		m.scope(st).describeHealth(h, resp)
-		m.scope(st).describeLosses(h, resp)
-	}
-	if compat.Active(h.Catalog()) >= compat.V7 {
-		m.scope(st).describeOutcomes(h, resp, &t)
-	}
+	m.scope(st).describeHealth(h, resp)
+	m.scope(st).describeLosses(h, resp)
+	m.scope(st).describeOutcomes(h, resp, &t)
 	m.finish(h, w, resp, nil)
 }
 
 // obstacle returns what holds up a partition's delivery, and its text for call.CursorState.Waits.
-func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (call.Obstacle, string) {
+func (s scope) obstacle(h group.Host, p model.Partition, l limit, t *terms) (call.Obstacle, string) {
 	part := &s.st.partitions[p]
 	if text := cmp.Or(s.m.waits(h, s.st, s.ls.burials[p]), s.ls.describeSlowRead(h, s.st, p)); text != "" {
 		return call.Obstacle{Kind: call.ObstacleFault}, text
@@ -90,9 +82,8 @@ func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (cal
 	if l != noLimit {
 		return call.Obstacle{Kind: call.ObstacleLimit, Limit: limitNames[l]}, s.m.explain(l, part, t)
 	}
-	// The gateways of cluster version 1 treat any text as an error.
 	until := s.noted(p).delayEnd(part.cursor)
-	if until <= h.Now() || compat.Active(h.Catalog()) < compat.V2 {
+	if until <= h.Now() {
 		return call.Obstacle{}, ""
 	}
 	delay := until.Sub(h.Now())

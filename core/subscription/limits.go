@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -64,7 +63,7 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 		if len(st.members) == 0 {
 			continue
 		}
-		for _, status := range m.partitionStatuses(m.host.Of(h), st) {
+		for _, status := range m.partitionStatuses(h, st) {
 			if status.limit != noLimit {
 				counts.partitions[status.limit]++
 			}
@@ -73,7 +72,7 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 }
 
 // partitionStatuses returns the status of each partition, with the limit that stops its delivery.
-func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionStatus {
+func (m *Machine) partitionStatuses(h group.Host, st *subscription) []partitionStatus {
 	ls, t := m.lead.subscription(st.id), m.terms(h, st.id)
 	limited, out := m.memberLimits(h, st, &t), make([]partitionStatus, len(st.partitions))
 	for p := range st.partitions {
@@ -95,7 +94,7 @@ func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionS
 // memberLimits has the members that cannot take more messages.
 type memberLimits map[model.MemberID]limit
 
-func (m *Machine) memberLimits(h host.Group, st *subscription, t *terms) memberLimits {
+func (m *Machine) memberLimits(h group.Host, st *subscription, t *terms) memberLimits {
 	out, total := memberLimits{}, uint64(0)
 	for i := range st.members {
 		mb := &st.members[i]
@@ -161,7 +160,7 @@ type weight struct {
 // full says whether the state has its limit. To encode it takes time, so that is done
 // anew only when it may have grown by a quarter, or by a sixteenth of the limit; and
 // once a second while it is full, for whoever waits for room.
-func (m *Machine) full(h host.Group) bool {
+func (m *Machine) full(h group.Host) bool {
 	w, limit := &m.weight, m.config.StateBytes
 	grown := w.since > max(w.bytes/4, limit/16)
 	if grown || w.bytes > limit && w.since > 0 && h.Now() >= w.at.Add(holesRetry) {
@@ -172,7 +171,7 @@ func (m *Machine) full(h host.Group) bool {
 
 // aheadLimit is how many ranges a partition may have ahead of its cursor. The entry
 // carries it, since only the leader judges.
-func (m *Machine) aheadLimit(h host.Group) uint32 {
+func (m *Machine) aheadLimit(h group.Host) uint32 {
 	if m.full(h) {
 		h.Probe(probe.StateFull)
 		return uint32(min(fewAhead, m.config.MaxAhead))

@@ -3,9 +3,9 @@ package subscription
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -88,7 +88,7 @@ func (p *partition) hasLeaseIn(messages intervals) bool {
 }
 
 // add includes a subscription, unless it knows of the start.
-func (v *lossCommand) add(h host.Group, s scope) {
+func (v *lossCommand) add(h group.Host, s scope) {
 	part := &s.st.partitions[v.start.partition]
 	if part.logStart >= v.start.offset {
 		return
@@ -106,17 +106,14 @@ func (v *lossCommand) add(h host.Group, s scope) {
 
 // recordLoss must precede an entry that passes deleted messages, which may overtake the partition's announcement.
 // If it returns false, that entry must not be proposed.
-func (s scope) recordLoss(h host.Group, start place) bool {
-	if compat.Active(h.Catalog()) < compat.V7 {
-		return true
-	}
+func (s scope) recordLoss(h group.Host, start place) bool {
 	c := &lossCommand{start: start}
 	c.add(h, s)
 	return len(c.readers) == 0 || s.m.propose(h, c)
 }
 
 // serveLogStart records a partition's announcement for the subscriptions and the consumer groups.
-func (m *Machine) serveLogStart(h host.Group, w *wait, req *call.AnnounceLogStart) {
+func (m *Machine) serveLogStart(h group.Host, w *wait, req *call.AnnounceLogStart) {
 	catalog := h.Catalog()
 	// During a restore, the cursors are not yet those of the backup.
 	if catalog.Version() < max(req.MapVersion, m.state.dropped) || tier.SettingsOf(catalog).Restoring {
@@ -142,13 +139,13 @@ func (m *Machine) serveLogStart(h host.Group, w *wait, req *call.AnnounceLogStar
 
 // addReaders adds a topic's subscriptions to a command. It returns false if one has no state for the partition yet,
 // as is the case until its first use, and begins to create that.
-func (m *Machine) addReaders(h host.Group, c *lossCommand, id model.TopicID) (isComplete bool) {
+func (m *Machine) addReaders(h group.Host, c *lossCommand, id model.TopicID) (isComplete bool) {
 	topic, exists := h.Catalog().TopicByID(id)
 	if !exists {
 		return true
 	}
 	isComplete = true
-	for _, def := range model.SubscriptionsOf(h.Catalog(), topic) {
+	for _, def := range h.Catalog().SubscriptionsOf(topic) {
 		if def.Coordinator != m.config.Group {
 			continue
 		}
@@ -167,7 +164,7 @@ func notReadyForLosses() *model.Error {
 	return model.Errorf(model.Unavailable, "the coordinator cannot record deleted messages right now; try again")
 }
 
-func (m *Machine) lossApplied(h host.Group, p *proposal) {
+func (m *Machine) lossApplied(h group.Host, p *proposal) {
 	for _, w := range p.waits {
 		if w.said.err != nil {
 			m.finish(h, w, nil, w.said.err)
@@ -177,11 +174,8 @@ func (m *Machine) lossApplied(h host.Group, p *proposal) {
 	}
 }
 
-// describeLosses adds the counts of cluster version 7 to a description.
-func (s scope) describeLosses(h host.Group, d *call.Description) {
-	if compat.Active(h.Catalog()) < compat.V7 {
-		return
-	}
+// describeLosses adds the counts of unhandled messages to a description.
+func (s scope) describeLosses(h group.Host, d *call.Description) {
 	d.Unhandled = call.Unhandled{Known: true, Losses: s.st.losses.Describe(s.m.age(h)),
 		DiscardedBySkip: s.st.discardedBySkip}
 	for i := range d.Cursors {

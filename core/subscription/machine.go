@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -34,7 +33,6 @@ type Config struct {
 
 // Machine is one coordinator group.
 type Machine struct {
-	host   host.Adapter
 	config Config
 	state  state
 	weight weight
@@ -132,7 +130,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		return
 	}
 	for i := range out.losses {
-		m.host.Of(h).Note(out.losses[i].Warning(h.Catalog()))
+		h.Note(out.losses[i].Warning(h.Catalog()))
 	}
 	if m.lead.applied++; cmd.origin != m.lead.origin {
 		return
@@ -140,7 +138,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	if p := m.lead.pending[cmd.sequence]; p != nil {
 		delete(m.lead.pending, cmd.sequence)
 		m.activateChanged(p.command)
-		m.applied(m.host.Of(h), p, out)
+		m.applied(h, p, out)
 	}
 }
 
@@ -183,10 +181,9 @@ func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
 }
 
 // LeaderStart implements group.Machine. Every member gets its session timeout in full.
-func (m *Machine) LeaderStart(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) LeaderStart(h group.Host) {
 	m.lead = newLead(h, m.state.clock)
-	m.lastSeek.observe(given, nil)
+	m.lastSeek.observe(h, nil)
 	for _, id := range m.state.ids() {
 		st, ls := m.state.subscriptions[id], m.lead.subscription(id)
 		ls.syncSessions(st, h.Now())
@@ -229,8 +226,7 @@ func (m *Machine) LeaderStop(h group.Host) {
 }
 
 // Handle implements group.Machine.
-func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
-	h := m.host.Of(given)
+func (m *Machine) Handle(h group.Host, ref group.Ref, req call.Request) {
 	if consumergroup.Serves(req) {
 		m.groups.Handle(m.forGroups(h), ref, req)
 		return
@@ -257,7 +253,7 @@ func (m *Machine) Handle(given group.Host, ref group.Ref, req call.Request) {
 
 // serve answers a request, or holds it where its next event finds it. It may be
 // called again for a parked one and has no effect before it stops parking.
-func (m *Machine) serve(h host.Group, w *wait) {
+func (m *Machine) serve(h group.Host, w *wait) {
 	target := targetOf(w.req)
 	if target == nil {
 		m.finish(h, w, nil, model.Errorf(model.Unimplemented, "a coordinator does not serve %T", w.req))
@@ -360,7 +356,7 @@ func targetOf(req call.Request) *call.Target {
 }
 
 // resolve finds the definition a request means.
-func (m *Machine) resolve(h host.Group, t *call.Target) (*model.Subscription, *model.Error) {
+func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *model.Error) {
 	catalog := h.Catalog()
 	def, ok := catalog.Subscription(t.Subscription)
 	stale := func() *model.Error {
@@ -384,7 +380,7 @@ func (m *Machine) resolve(h host.Group, t *call.Target) (*model.Subscription, *m
 }
 
 // partitionsOf is how many partitions a definition covers by now.
-func partitionsOf(h host.Group, def *model.Subscription) int {
+func partitionsOf(h group.Host, def *model.Subscription) int {
 	n := len(def.StartsAt)
 	if topic, ok := h.Catalog().TopicByID(def.Topic); ok {
 		n = max(n, len(topic.Partitions))
@@ -403,7 +399,7 @@ func (m *Machine) park(w *wait) {
 	ls.parked = append(ls.parked, w)
 }
 
-func (m *Machine) finish(h host.Group, w *wait, resp call.Response, err *model.Error) {
+func (m *Machine) finish(h group.Host, w *wait, resp call.Response, err *model.Error) {
 	if w.gone {
 		return
 	}
@@ -419,7 +415,7 @@ func (m *Machine) finish(h host.Group, w *wait, resp call.Response, err *model.E
 // confirm answers what this leader decides by itself, without an entry, after a
 // ReadIndex: one that was deposed without knowing would refuse for good what its
 // successor takes, or has taken, and keep alive a session that ends elsewhere.
-func (m *Machine) confirm(h host.Group, w *wait, resp call.Response, err *model.Error) {
+func (m *Machine) confirm(h group.Host, w *wait, resp call.Response, err *model.Error) {
 	w.said = &said{resp, err}
 	m.hold(w)
 	h.ReadIndex(w.ref)
@@ -449,8 +445,7 @@ func (m *Machine) Cancel(h group.Host, ref group.Ref) {
 }
 
 // ReadIndexDone implements group.Machine.
-func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
-	h := m.host.Of(given)
+func (m *Machine) ReadIndexDone(h group.Host, ref group.Ref) {
 	if m.lead == nil || m.lead.waits[ref] == nil {
 		m.groups.ReadIndexDone(m.forGroups(h), ref)
 		return
@@ -480,8 +475,7 @@ func (m *Machine) ReadDone(group.Host, uint64, []byte, *model.Error) {}
 
 // CatalogChanged implements group.Machine: partitions may have come, or
 // subscriptions gone.
-func (m *Machine) CatalogChanged(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) CatalogChanged(h group.Host) {
 	if m.lead == nil {
 		return
 	}
@@ -493,13 +487,12 @@ func (m *Machine) CatalogChanged(given group.Host) {
 }
 
 // SubscriptionsChanged is CatalogChanged for a change that concerns only the given subscriptions, of any coordinator.
-func (m *Machine) SubscriptionsChanged(given group.Host, ids []model.SubscriptionID) {
-	h := m.host.Of(given)
+func (m *Machine) SubscriptionsChanged(h group.Host, ids []model.SubscriptionID) {
 	if m.lead == nil {
 		return
 	}
 	if m.lead.catalogWasBehind {
-		m.CatalogChanged(given)
+		m.CatalogChanged(h)
 		return
 	}
 	for _, id := range ids {
@@ -513,8 +506,7 @@ func (m *Machine) SubscriptionsChanged(given group.Host, ids []model.Subscriptio
 }
 
 // Tick implements group.Machine.
-func (m *Machine) Tick(given group.Host) {
-	h := m.host.Of(given)
+func (m *Machine) Tick(h group.Host) {
 	l := m.lead
 	if l == nil {
 		return

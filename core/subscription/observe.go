@@ -5,9 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/health"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -22,7 +23,7 @@ const (
 	repeatedAttempts = call.Repeated
 )
 
-func (s scope) observe(h host.Group) {
+func (s scope) observe(h group.Host) {
 	d := s.m.delivery(s.st)
 	isAttended := len(s.st.members) > 0
 	s.ls.health.Observe(h.Now(), len(s.st.partitions), func(p model.Partition) health.Observation {
@@ -38,7 +39,7 @@ func (s scope) observe(h host.Group) {
 func (p *partition) ackedAhead() uint64 { return p.acked.within(p.cursor, noEnd) }
 
 // observeAck takes an item of an ack that is about to be proposed.
-func (s scope) observeAck(h host.Group, asked want) {
+func (s scope) observeAck(h group.Host, asked want) {
 	item := asked.ackItem
 	part := &s.st.partitions[item.partition]
 	if item.void || !part.acksAnything(item) {
@@ -59,7 +60,7 @@ func (s scope) observeAck(h host.Group, asked want) {
 }
 
 // observeNack takes a nack that is about to be proposed.
-func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
+func (s scope) observeNack(h group.Host, w *wait, req *call.NackCursors) {
 	last := req.Offsets[len(req.Offsets)-1]
 	if s.st.inRange(last.Partition) != nil {
 		return
@@ -80,7 +81,7 @@ func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
 }
 
 // observeFailures takes a nack or an expiry that was just applied.
-func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcome) {
+func (s scope) observeFailures(h group.Host, p *proposal, c command, out *outcome) {
 	var nack failureReport
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
@@ -139,7 +140,7 @@ func (s *subscription) nameOf(session uint64) model.MemberID {
 }
 
 // describeHealth adds the facts of a diagnosis to a description.
-func (s scope) describeHealth(h host.Group, d *call.Description) {
+func (s scope) describeHealth(h group.Host, d *call.Description) {
 	s.observe(h)
 	now, age := h.Now(), s.m.age(h)
 	d.Health = call.Health{

@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -95,7 +95,7 @@ func (d *orderedDelivery) session(id model.MemberID) *orderedSession {
 	return d.runs.of(d.ls.sessions[id])
 }
 
-func (d *orderedDelivery) resume(host.Group, *terms) {
+func (d *orderedDelivery) resume(group.Host, *terms) {
 	for i := range d.st.partitions {
 		part := &d.st.partitions[i]
 		mem := d.at(model.Partition(i))
@@ -107,16 +107,16 @@ func (d *orderedDelivery) resume(host.Group, *terms) {
 	}
 }
 
-func (*orderedDelivery) restartTimers(host.Group, *terms) {} // its deadlines are computed from the current terms
+func (*orderedDelivery) restartTimers(group.Host, *terms) {} // its deadlines are computed from the current terms
 
-func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
+func (d *orderedDelivery) check(_ group.Host, req call.Request) *model.Error {
 	if g, ok := req.(*call.Grant); ok && g.Detached != nil {
 		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.ref)
 	}
 	return nil
 }
 
-func (*orderedDelivery) seeked(host.Group, []deliveredMessage, *terms) {} // see at
+func (*orderedDelivery) seeked(group.Host, []deliveredMessage, *terms) {} // see at
 func (d *orderedDelivery) forgetSessions()                             { d.runs.prune(d.st) }
 func (d *orderedDelivery) processChanged(id model.MemberID)            { d.session(id).run = run{} }
 
@@ -161,7 +161,7 @@ func (d *orderedDelivery) ownedBy(m model.MemberID) []model.Partition {
 }
 
 // grant says what a member may read now.
-func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
+func (d *orderedDelivery) grant(h group.Host, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
 	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == kindAssign {
 		return nil, nil
 	}
@@ -187,7 +187,7 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 }
 
 // grantNew fills a grant that repeats no earlier one.
-func (d *orderedDelivery) grantNew(h host.Group, req *call.Grant, resp *call.Granted, t *terms) {
+func (d *orderedDelivery) grantNew(h group.Host, req *call.Grant, resp *call.Granted, t *terms) {
 	s, allowed := d.session(req.Member), d.allowance(req.Member, t)
 	resp.Idle = d.beginIdleGrant(h, req, &allowed, t)
 	listed := d.ownedBy(req.Member)
@@ -229,7 +229,7 @@ func (d *orderedDelivery) grantNew(h host.Group, req *call.Grant, resp *call.Gra
 
 // grantPartition returns a partition's range, if it has one, and adds to the grant what a gateway needs to read it.
 func (d *orderedDelivery) grantPartition(
-	h host.Group, p model.Partition, req *call.Grant, resp *call.Granted, allowed *allowance, t *terms,
+	h group.Host, p model.Partition, req *call.Grant, resp *call.Granted, allowed *allowance, t *terms,
 ) (r call.Range, isGranted bool) {
 	mem, part := d.at(p), &d.st.partitions[p]
 	if !mem.mayDeliver(part, t) {
@@ -362,7 +362,7 @@ func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64)
 	}
 }
 
-func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
+func (d *orderedDelivery) hasUngranted(h group.Host, mb *member, granted grantedFrom, t *terms) bool {
 	allowed := d.allowance(mb.id, t)
 	for _, p := range d.changedSince(mb.id, granted.idle) {
 		part, mem := &d.st.partitions[p], d.at(p)
@@ -378,7 +378,7 @@ func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted granted
 // deliver first moves cursors over what the log has lost, then makes sure
 // that this replica still leads: a deposed leader would hand out again what the
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
-func (d *orderedDelivery) deliver(h host.Group, w *wait, req *call.Deliver) {
+func (d *orderedDelivery) deliver(h group.Host, w *wait, req *call.Deliver) {
 	for _, end := range req.Ends {
 		if d.st.inRange(end.Partition) == nil {
 			mem := d.at(end.Partition)
@@ -418,7 +418,7 @@ func (d *orderedDelivery) skipped(ranges []call.Range) {
 }
 
 // finishDeliver records what goes out, and says so.
-func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver) {
+func (d *orderedDelivery) finishDeliver(h group.Host, w *wait, req *call.Deliver) {
 	s := d.session(req.Member)
 	resp := &call.Delivered{Generation: d.st.generation}
 	if s == nil || d.ls.leavingNow(req.Member) {
@@ -443,9 +443,7 @@ func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver
 		d.m.finish(h, w, nil, err)
 		return
 	}
-	if compat.Active(h.Catalog()) >= compat.V6 {
-		resp.Continuations = d.continuations(req.Member, resp.Ranges)
-	}
+	resp.Continuations = d.continuations(req.Member, resp.Ranges)
 	skipping := d.mayHaveSkips(req.Member)
 	resp.Skipped = d.skips(skipping)
 	for _, p := range skipping {
@@ -517,7 +515,7 @@ func (mem *partitionMemory) mayDeliver(part *partition, t *terms) bool {
 	return isAllowed && mem.out(part) == 0
 }
 
-func (d *orderedDelivery) memberStatus(_ host.Group, mb *member) memberStatus {
+func (d *orderedDelivery) memberStatus(_ group.Host, mb *member) memberStatus {
 	status := memberStatus{partitions: d.ownedBy(mb.id)}
 	for _, p := range d.activeByOwner()[mb.id] {
 		status.leased += d.at(p).out(&d.st.partitions[p])

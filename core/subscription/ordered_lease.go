@@ -5,8 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -80,7 +81,7 @@ func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
 }
 
 // expire proposes that what came due comes again.
-func (d *orderedDelivery) expire(h host.Group) {
+func (d *orderedDelivery) expire(h group.Host) {
 	d.honorExtensions(h)
 	due, t := d.lapses(h.Now()), d.m.terms(h, d.st.id)
 	d.isolateAfter(due, &t)
@@ -183,7 +184,7 @@ func (d *orderedDelivery) checkDelivered(w want, ends map[model.Partition]model.
 
 // nack judges each partition as an ack's. What is acked meanwhile, or came
 // back already, needs nothing; what is not known to be delivered is judged by the log's end.
-func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
+func (d *orderedDelivery) nack(h group.Host, w *wait, req *call.NackCursors) {
 	ends := endsOf(req.Ends)
 	w.results, w.places = nil, nil
 	c := &lapseCommand{id: d.st.id, nack: d.st.nackNumber(req)}
@@ -238,7 +239,7 @@ func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 }
 
 // extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
-func (d *orderedDelivery) extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error) {
+func (d *orderedDelivery) extend(h group.Host, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error) {
 	c := &extendCommand{id: d.st.id, by: req.Extension}
 	done := extendedLeases{entry: c}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
@@ -299,7 +300,7 @@ func (mem *partitionMemory) due(o model.Offset, now model.Mono) bool {
 
 // honorExtensions postpones the due leases of an ordered subscription that were extended
 // before this leader knew of them.
-func (d *orderedDelivery) honorExtensions(h host.Group) {
+func (d *orderedDelivery) honorExtensions(h group.Host) {
 	for p := range d.st.partitions {
 		part := &d.st.partitions[p]
 		if !part.extended() {
@@ -370,7 +371,7 @@ func (p notedPartition) isolationEnd(t *terms) model.Offset {
 
 // lapseApplied: what came back is void from the lowest of a partition on. Those
 // nacked wait for a while.
-func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out outcome) {
+func (m *Machine) lapseApplied(h group.Host, p *proposal, c *lapseCommand, out outcome) {
 	st := m.state.subscriptions[c.id]
 	if st == nil {
 		for _, w := range p.waits {
@@ -427,7 +428,7 @@ func (d *orderedDelivery) deadline(t *terms) model.Mono {
 	return at
 }
 
-func (d *orderedDelivery) nextChance(h host.Group) model.Mono {
+func (d *orderedDelivery) nextChance(h group.Host) model.Mono {
 	at := model.Never
 	for _, active := range d.activeByOwner() { // order: a minimum
 		for _, p := range active {

@@ -3,9 +3,10 @@ package subscription
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/health"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -69,8 +70,8 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 	return othersSucceed && !s.st.hasSeveralRepeatedFailures()
 }
 
-// describeOutcomes adds the facts that need cluster version 7 to a description.
-func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
+// describeOutcomes adds the outcomes of deliveries to a description.
+func (s scope) describeOutcomes(h group.Host, d *call.Description, t *terms) {
 	now := h.Now()
 	outcomeTime := s.ls.health.OutcomeTime(now)
 	d.Outcomes = s.ls.outcomes.Describe(outcomeTime)
@@ -121,7 +122,7 @@ func (s scope) currentHandlers(reported call.Handlers) call.Handlers {
 	return reported
 }
 
-func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.FailedMessage) call.PartitionProgress {
+func (s scope) describeProgress(h group.Host, p model.Partition, failed *call.FailedMessage) call.PartitionProgress {
 	now, part := h.Now(), s.noted(p)
 	var out call.PartitionProgress
 	stoppedFor, hasAdvanced := s.ls.health.StoppedFor(now, p)

@@ -4,7 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -105,7 +106,7 @@ func (p *partition) addKeys(x interval, keys map[uint32]bool) {
 
 // takeAcks removes the acks for the next entry from the queue, and returns them with the entry's limit of ranges.
 // Acks that must exceed the limit get an entry of their own. Its limit has room for all leases of a partition.
-func (m *Machine) takeAcks(h host.Group) (waits []*wait, limit uint32) {
+func (m *Machine) takeAcks(h group.Host) (waits []*wait, limit uint32) {
 	l, limit := m.lead, m.aheadLimit(h)
 	l.acks = slices.DeleteFunc(l.acks, func(w *wait) bool {
 		isExempt := m.blocksCursor(h, w, int(limit))
@@ -124,7 +125,7 @@ func (m *Machine) takeAcks(h host.Group) (waits []*wait, limit uint32) {
 // blocksCursor reports whether refusing an ack could stop a partition for good. Only the ack of the message at the
 // cursor would make room, and members that keep their leases may never get that message: they can be at an in-flight
 // limit, or a suspect can need a member without leases.
-func (m *Machine) blocksCursor(h host.Group, w *wait, limit int) bool {
+func (m *Machine) blocksCursor(h group.Host, w *wait, limit int) bool {
 	st := m.state.subscriptions[w.id]
 	if st == nil || !st.shared() {
 		return false

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -72,12 +73,12 @@ func (v *pauseCommand) apply(s *state) outcome {
 	return out
 }
 
-func (m *Machine) servePause(h host.Group, w *wait, st *subscription, req *call.PauseDelivery) {
+func (m *Machine) servePause(h group.Host, w *wait, st *subscription, req *call.PauseDelivery) {
 	m.hold(w)
 	m.proposeFor(h, &pauseCommand{id: st.id, resume: req.Resume, duration: req.For, by: req.By}, w)
 }
 
-func (m *Machine) pauseApplied(h host.Group, p *proposal, c *pauseCommand, out outcome) {
+func (m *Machine) pauseApplied(h group.Host, p *proposal, c *pauseCommand, out outcome) {
 	if st := m.state.subscriptions[c.id]; st != nil {
 		m.lead.subscription(c.id).resumeAt = m.pauseEnd(h, st)
 		if st.pause.on && !out.wasPaused {
@@ -97,14 +98,14 @@ func (m *Machine) pauseApplied(h host.Group, p *proposal, c *pauseCommand, out o
 }
 
 // pauseEnd returns when a pause ends by itself, or model.Never.
-func (m *Machine) pauseEnd(h host.Group, st *subscription) model.Mono {
+func (m *Machine) pauseEnd(h group.Host, st *subscription) model.Mono {
 	if st.pause.until == 0 {
 		return model.Never
 	}
 	return m.untilAge(h, st.pause.until)
 }
 
-func (m *Machine) describePause(h host.Group, st *subscription, ls *leadSubscription) call.Pause {
+func (m *Machine) describePause(h group.Host, st *subscription, ls *leadSubscription) call.Pause {
 	if !st.pause.on {
 		return call.Pause{}
 	}

@@ -4,8 +4,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -24,7 +25,7 @@ type probeCandidates struct {
 }
 
 // offerProbe returns the ranges of a grant while the breaker is open.
-func (d *sharedDelivery) offerProbe(h host.Group, c *competing, t *terms) []offered {
+func (d *sharedDelivery) offerProbe(h group.Host, c *competing, t *terms) []offered {
 	found := d.findProbes(h, t)
 	untriedProbes, _ := d.ls.gate.ProbeCounts()
 	// Under heavy traffic, a read at the end always finds more.
@@ -43,7 +44,7 @@ func (d *sharedDelivery) offerProbe(h host.Group, c *competing, t *terms) []offe
 	return slices.Concat(untried, failed)
 }
 
-func (d *sharedDelivery) findProbes(h host.Group, t *terms) (found probeCandidates) {
+func (d *sharedDelivery) findProbes(h group.Host, t *terms) (found probeCandidates) {
 	untriedProbes, failedProbes := d.ls.gate.ProbeCounts()
 	// A random start passes over partitions that cannot be read, and cannot fall into step with the kinds of probes.
 	first := int(h.Rand() % uint64(len(d.st.partitions)))
@@ -95,7 +96,7 @@ func single(p model.Partition, o model.Offset) offered {
 }
 
 // untried returns the known messages of a partition that have never failed, and that any member could take.
-func (d *sharedDelivery) untried(h host.Group, p model.Partition, t *terms) intervals {
+func (d *sharedDelivery) untried(h group.Host, p model.Partition, t *terms) intervals {
 	part, withoutRetries := d.noted(p), t.withoutRetries()
 	pb := &d.backlog(h, &withoutRetries).partitions[p]
 	if d.st.keyed {
@@ -110,7 +111,7 @@ func (d *sharedDelivery) untried(h host.Group, p model.Partition, t *terms) inte
 }
 
 // retriable returns the failed messages of a partition that any member could take.
-func (d *sharedDelivery) retriable(h host.Group, p model.Partition, t *terms) (ready intervals) {
+func (d *sharedDelivery) retriable(h group.Host, p model.Partition, t *terms) (ready intervals) {
 	if !t.admits.Failed {
 		return nil
 	}
@@ -139,14 +140,14 @@ func (d *sharedDelivery) unprobed(p model.Partition, failed intervals) (out inte
 }
 
 // hasUntried implements delivery.
-func (d *sharedDelivery) hasUntried(h host.Group) bool {
+func (d *sharedDelivery) hasUntried(h group.Host) bool {
 	all := d.m.terms(h, d.st.id)
 	t := all.withoutRetries()
 	return d.supply(d.backlog(h, &t), &t).known > 0
 }
 
 // hasUntried implements delivery. Probes reach the first message of every partition, so no search is needed.
-func (*orderedDelivery) hasUntried(host.Group) bool { return false }
+func (*orderedDelivery) hasUntried(group.Host) bool { return false }
 
 // chooseProbe reduces a pull to its first candidate that is still allowed.
 func (l *leasePlan) chooseProbe(p *leasePull) {

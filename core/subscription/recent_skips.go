@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -80,7 +81,7 @@ func (r *recentSkips) list(now model.Mono, session time.Duration) (list []call.P
 
 // returnAfterSkipped precedes a nack with key order. Its member has dropped the later messages of each key, but the
 // nack of a revoked lease has no effect, so those that it has received since would wait for their ack deadline.
-func (d *sharedDelivery) returnAfterSkipped(h host.Group, nacked []returned) {
+func (d *sharedDelivery) returnAfterSkipped(h group.Host, nacked []returned) {
 	skips := &d.ls.skips
 	c := &returnCommand{id: d.st.id, limit: maxFailed}
 	for _, item := range nacked {

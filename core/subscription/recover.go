@@ -16,8 +16,8 @@ const lostGenerations = 1 << 20
 // Recover makes a copy of a survivor's machine the start of a new history. manifest is a backup that is newer than
 // the machine, or nil. recoveries is at least the number of recoveries so far, including any that the machine has
 // missed.
-func Recover(m *Machine, given group.Host, manifest []byte, recoveries uint64) error {
-	h, s := m.host.Of(given), &m.state
+func Recover(m *Machine, h group.Host, manifest []byte, recoveries uint64) error {
+	s := &m.state
 	var saved call.CoordinatorBackup
 	if manifest != nil {
 		if err := wire.Decode(manifest, &saved); err != nil {

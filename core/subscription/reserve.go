@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// From cluster version 3 on, deliveries report how far the logs reach. While enough messages are
+// Deliveries report how far the logs reach. While enough messages are
 // known to exist and any of them will do, each waiting pull reserves ranges of its own and reads
 // nothing else. Other pulls reserve counts, as dispatch.go describes.
 
@@ -44,11 +44,10 @@ func (d *sharedDelivery) knownEnd(p model.Partition) model.Offset {
 }
 
 // mayReserve reports whether a pull qualifies for ranges, and enough unreserved messages are known.
-func (d *sharedDelivery) mayReserve(h host.Group, req *call.Grant, want uint64, b *backlog, t *terms) bool {
+func (d *sharedDelivery) mayReserve(h group.Host, req *call.Grant, want uint64, b *backlog, t *terms) bool {
 	session := d.ls.sessions[req.Member].joined
 	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 || want > t.quota ||
-		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom ||
-		compat.Active(h.Catalog()) < compat.V3 {
+		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom {
 		return false
 	}
 	_, reserved := d.reservedAhead(req.Scope)
@@ -58,7 +57,7 @@ func (d *sharedDelivery) mayReserve(h host.Group, req *call.Grant, want uint64, 
 
 // reserveRanges returns ranges with the messages that a pull wants, or nil if it must reserve a count.
 // A range at the known end of a log is included too, because only a read finds more there.
-func (d *sharedDelivery) reserveRanges(h host.Group, req *call.Grant, order turn, b *backlog, t *terms) []offered {
+func (d *sharedDelivery) reserveRanges(h group.Host, req *call.Grant, order turn, b *backlog, t *terms) []offered {
 	session := d.ls.sessions[req.Member].joined
 	want := min(uint64(req.MaxMessages), b.room(session, t))
 	if !d.mayReserve(h, req, want, b, t) {

@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -30,7 +31,7 @@ func (d *sharedDelivery) reservedAhead(scope *call.Scope) (pulls int, messages u
 
 // startAtRandom moves the rotations to a partition of a scope. If pulls with different scopes took turns in one
 // rotation, each could always arrive at the same partition.
-func (d *sharedDelivery) startAtRandom(h host.Group, scope *call.Scope) {
+func (d *sharedDelivery) startAtRandom(h group.Host, scope *call.Scope) {
 	if scope == nil {
 		return
 	}

@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -52,7 +50,7 @@ type deliveredMessage struct {
 }
 
 // seeked starts the wait for the latest seek, if the subscription has had one.
-func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *terms) {
+func (d *sharedDelivery) seeked(h group.Host, buffered []deliveredMessage, t *terms) {
 	var generation model.Generation
 	for p := range d.st.partitions {
 		generation = max(generation, d.st.partitions[p].fence)
@@ -70,7 +68,7 @@ func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *te
 	}
 	w := &d.seekWait
 	for _, mb := range d.st.members {
-		w.holders[mb.joined] = seekHolder{deadline: d.seekDeadline(h, d.ls.sessions[mb.id], t)}
+		w.holders[mb.joined] = seekHolder{deadline: d.seekDeadline(d.ls.sessions[mb.id], t)}
 	}
 	// The messages from before an earlier seek are no longer in the table, but may still be buffered.
 	if holder := earlier.holders[bufferingConsumers]; holder.isAwaited(h.Now()) {
@@ -86,11 +84,11 @@ func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *te
 }
 
 // seekDeadline returns until when a member is awaited, or 0 if it sends no reports as far as this leader knows.
-func (d *sharedDelivery) seekDeadline(h host.Group, s *session, t *terms) model.Mono {
+func (d *sharedDelivery) seekDeadline(s *session, t *terms) model.Mono {
 	switch {
 	case s.reports:
 		return d.seekWait.reportBy
-	case s.inherited && compat.Active(h.Catalog()) >= compat.V5:
+	case s.inherited:
 		// If it has reported only to an earlier leader, its handlers stop when that report is no longer valid.
 		return min(d.seekWait.reportBy, d.m.lead.since.Add(min(t.session, t.ack)))
 	}
@@ -104,7 +102,7 @@ func (w *seekWait) renewBuffered(now model.Mono, t *terms) {
 }
 
 // settleBuffered takes an ack or a nack.
-func (d *sharedDelivery) settleBuffered(h host.Group, offsets []call.PartitionOffset, deliveries []uint64) {
+func (d *sharedDelivery) settleBuffered(h group.Host, offsets []call.PartitionOffset, deliveries []uint64) {
 	w := &d.seekWait
 	before := len(w.buffered)
 	if before == 0 {
@@ -120,7 +118,7 @@ func (d *sharedDelivery) settleBuffered(h host.Group, offsets []call.PartitionOf
 }
 
 // report settles a member that knows of the seek, and returns the partitions of the seeks that it does not know.
-func (d *sharedDelivery) report(_ host.Group, req *call.ReportMember, _ *terms) (seeked []call.AssignedPartition) {
+func (d *sharedDelivery) report(_ group.Host, req *call.ReportMember, _ *terms) (seeked []call.AssignedPartition) {
 	w, session := &d.seekWait, d.ls.sessions[req.Member].joined
 	if d.awaitsMembers() && !w.holders[session].isSettled {
 		hasFinished := len(req.Report.Stale) == 0 && req.Report.Generation >= w.generation
@@ -157,7 +155,7 @@ func (w *seekWait) nextDeadline(now model.Mono) model.Mono {
 }
 
 // blocksDelivery reports whether a pull must wait, and otherwise ends the wait.
-func (w *seekWait) blocksDelivery(h host.Group) bool {
+func (w *seekWait) blocksDelivery(h group.Host) bool {
 	if w.nextDeadline(h.Now()) == model.Never {
 		*w = seekWait{}
 		return false

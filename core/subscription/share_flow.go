@@ -4,14 +4,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/shareflow"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file applies package shareflow to the pulls of share consumers. They state their kind from cluster version 7.
+// This file applies package shareflow to the pulls of share consumers.
 
 func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil
@@ -58,7 +59,7 @@ func prefetchWaitLimit(busyFor time.Duration) time.Duration {
 
 // refusesLease reports whether a share consumer has become busy since a pull's grant, and then responds to the pull.
 // entry has the pulls that precede it in the next lease entry.
-func (d *sharedDelivery) refusesLease(h host.Group, w *wait, mb *member, entry []leasePull) bool {
+func (d *sharedDelivery) refusesLease(h group.Host, w *wait, mb *member, entry []leasePull) bool {
 	req := w.req.(*call.Deliver)
 	if !isSharePull(req.Consumer, req.Scope) || len(req.Ranges) == 0 {
 		return false

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -228,14 +229,13 @@ func (s *subscription) revoke(p model.Partition, offsets ...model.Offset) {
 	}
 }
 
-func (m *Machine) serveSkip(h host.Group, w *wait, st *subscription, req *call.SkipDelivery) {
+func (m *Machine) serveSkip(h group.Host, w *wait, st *subscription, req *call.SkipDelivery) {
 	if err := st.inRange(req.Partition); err != nil {
 		m.confirm(h, w, nil, err)
 		return
 	}
 	c := &skipMessageCommand{id: st.id, at: place{req.Partition, req.Offset}, cause: causeSkipped,
-		discard: req.Discard, by: req.By, end: req.End}
-	c.isCounted = req.Discard && compat.Active(h.Catalog()) >= compat.V7
+		discard: req.Discard, by: req.By, isCounted: req.Discard, end: req.End}
 	for _, r := range req.Messages.All() {
 		c.messages = append(c.messages, interval{r.From, r.To})
 	}
@@ -284,7 +284,7 @@ func (p notedPartition) lastError(o model.Offset) string {
 	return f.text
 }
 
-func (m *Machine) skipMessageApplied(h host.Group, p *proposal, c *skipMessageCommand, out outcome) {
+func (m *Machine) skipMessageApplied(h group.Host, p *proposal, c *skipMessageCommand, out outcome) {
 	if c.cause != causeBreaker {
 		if out.err == nil {
 			m.lead.subscription(c.id).skips.add(h.Now(), c.held, c.revoked)

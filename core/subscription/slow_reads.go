@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +24,7 @@ type slowRead struct {
 }
 
 // observeReads takes every delivery.
-func (ls *leadSubscription) observeReads(h host.Group, st *subscription, req *call.Deliver) {
+func (ls *leadSubscription) observeReads(h group.Host, st *subscription, req *call.Deliver) {
 	sessionEnded := st.member(req.Member) == nil || ls.leavingNow(req.Member)
 	for _, r := range req.Ranges {
 		switch {
@@ -39,7 +40,7 @@ func (ls *leadSubscription) observeReads(h host.Group, st *subscription, req *ca
 }
 
 // describeSlowRead returns "" unless slow reads hold up a partition.
-func (ls *leadSubscription) describeSlowRead(h host.Group, st *subscription, p model.Partition) string {
+func (ls *leadSubscription) describeSlowRead(h group.Host, st *subscription, p model.Partition) string {
 	read, ok := ls.slowReads[p]
 	if !ok || read.cursor != st.partitions[p].cursor || h.Now().Sub(read.at) > read.took+slowReadShownFor {
 		return ""

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -63,12 +63,12 @@ func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
 }
 
 // hasShortLeases reports whether a client's leases last for receipt.ShortLease until it extends them.
-func (d *sharedDelivery) hasShortLeases(h host.Group, client *streamClient) bool {
+func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false
 	}
 	isExactlyOnce := d.st.exactlyOnce.on || d.ls.settings.ExactlyOnce == model.On
-	return !isExactlyOnce && call.RenewsUnread(client.stream, compat.Active(h.Catalog()))
+	return !isExactlyOnce
 }
 
 // noteSettled takes an ack or a nack of a lease.
@@ -79,16 +79,16 @@ func (c *competing) noteSettled(now model.Mono, held lease.Lease) {
 }
 
 // noteExtended takes a client's extension of a session's delivery. It reports whether that may have made room.
-func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (hasOpened bool) {
+func (d *sharedDelivery) noteExtended(h group.Host, session, delivery uint64) (hasOpened bool) {
 	c := d.workers[session]
 	if c == nil || c.client == nil {
 		return false
 	}
 	c.outcomes.read(delivery)
 	wasClosed := c.client.Room(h.Now()) == 0
-	wasShort := d.hasShortLeases(h, c.client)
+	wasShort := d.hasShortLeases(c.client)
 	c.client.Extended(h.Now(), delivery)
-	if !wasShort && d.hasShortLeases(h, c.client) {
+	if !wasShort && d.hasShortLeases(c.client) {
 		for p := range d.st.partitions {
 			part := d.noted(model.Partition(p))
 			part.notes.timers.Shorten(&part.leases, session, h.Now().Add(receipt.ShortLease))
@@ -98,7 +98,7 @@ func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (h
 }
 
 // noteExtensions takes the deliveries that a client's request names.
-func (d *sharedDelivery) noteExtensions(h host.Group, req *call.ExtendLeases) {
+func (d *sharedDelivery) noteExtensions(h group.Host, req *call.ExtendLeases) {
 	// A stream uses its own name when it changes a deadline for its client, which then has shown nothing.
 	if d.st.member(req.Member) != nil || len(req.Deliveries) != len(req.Offsets) {
 		return
@@ -131,7 +131,7 @@ func (d *sharedDelivery) noteExtensions(h host.Group, req *call.ExtendLeases) {
 }
 
 // serveExtendUnread implements call.ExtendUnread.
-func (m *Machine) serveExtendUnread(h host.Group, w *wait, st *subscription, req *call.ExtendUnreadLeases) {
+func (m *Machine) serveExtendUnread(h group.Host, w *wait, st *subscription, req *call.ExtendUnreadLeases) {
 	err := checkExtension(req.Extension)
 	if len(req.Deliveries) > call.MaxUnreadDeliveries {
 		err = model.Invalid("deliveries", "has %d entries; at most %d are allowed", len(req.Deliveries),
@@ -148,10 +148,10 @@ func (m *Machine) serveExtendUnread(h host.Group, w *wait, st *subscription, req
 }
 
 // renewUnread implements delivery.
-func (*orderedDelivery) renewUnread(host.Group, *call.ExtendUnreadLeases) []uint64 { return nil }
+func (*orderedDelivery) renewUnread(group.Host, *call.ExtendUnreadLeases) []uint64 { return nil }
 
 // renewUnread implements delivery.
-func (d *sharedDelivery) renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64 {
+func (d *sharedDelivery) renewUnread(h group.Host, req *call.ExtendUnreadLeases) []uint64 {
 	renewal := lease.Renewal{Deliveries: setOf(req.Deliveries), Deadline: h.Now().Add(req.Extension),
 		MaxAge: assumedDeadline, LastRead: math.MaxUint64}
 	if mb := d.st.member(req.Member); mb != nil {

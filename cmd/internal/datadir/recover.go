@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
@@ -86,7 +88,7 @@ func (c *RecoverCmd) checkList() error {
 	return nil
 }
 
-func (c *RecoverCmd) checkLost(catalog model.Catalog, self model.NodeID) error {
+func (c *RecoverCmd) checkLost(catalog call.Catalog, self model.NodeID) error {
 	var members []model.NodeID
 	for _, n := range catalog.Nodes() {
 		members = append(members, n.ID)

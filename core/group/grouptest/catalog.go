@@ -1,9 +1,12 @@
 package grouptest
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/tapedeck/tapedeck/core/call"
 
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -11,21 +14,23 @@ import (
 
 // Catalog is a map of the cluster that tests fill by hand.
 type Catalog struct {
+	EmptyCatalog
+
 	V      uint64 // raised by every Put and Delete
 	topics map[string]*model.Topic
 	subs   map[string]*model.Subscription
 	groups map[model.GroupID]*model.Group
 	nodes  map[model.NodeID]*model.Node
 
-	Cluster compat.Version // 0: version 1
+	Cluster compat.Version // 0: compat.Floor
 }
 
-// ClusterVersion returns the version that compat.Active reports.
-func (c *Catalog) ClusterVersion() compat.Version { return max(c.Cluster, compat.V1) }
+// ClusterVersion implements model.Catalog.
+func (c *Catalog) ClusterVersion() compat.Version { return cmp.Or(c.Cluster, compat.Floor) }
 
-var _ model.Catalog = (*Catalog)(nil)
+var _ call.Catalog = (*Catalog)(nil)
 
-// NewCatalog makes an empty one at version 1.
+// NewCatalog makes an empty one.
 func NewCatalog() *Catalog {
 	return &Catalog{V: 1, topics: map[string]*model.Topic{}, subs: map[string]*model.Subscription{},
 		groups: map[model.GroupID]*model.Group{}, nodes: map[model.NodeID]*model.Node{}}
@@ -98,6 +103,23 @@ func (c *Catalog) Groups() []*model.Group { return inOrder(c.groups) }
 
 // Nodes implements model.Catalog.
 func (c *Catalog) Nodes() []*model.Node { return inOrder(c.nodes) }
+
+// GroupCount implements model.Catalog.
+func (c *Catalog) GroupCount() int { return len(c.groups) }
+
+// DefinitionsVersion implements model.Catalog.
+func (c *Catalog) DefinitionsVersion() uint64 { return c.V }
+
+// SubscriptionsOf implements model.Catalog.
+func (c *Catalog) SubscriptionsOf(t *model.Topic) []*model.Subscription {
+	return slices.DeleteFunc(c.Subscriptions(), func(s *model.Subscription) bool { return s.Topic != t.ID })
+}
+
+// CountDeadLetterSources implements model.Catalog.
+func (c *Catalog) CountDeadLetterSources(topic string) int {
+	isOther := func(s *model.Subscription) bool { return s.Settings.DeadLetterTopic != topic }
+	return len(slices.DeleteFunc(c.Subscriptions(), isOther))
+}
 
 func inOrder[K ~string | ~uint64, V any](m map[K]V) []V {
 	var out []V

@@ -62,6 +62,8 @@ type proposal struct {
 
 // Host implements group.Host. Its exported fields may be set between calls.
 type Host struct {
+	group.Offline // for the services that a test does not set up
+
 	Machine group.Machine
 	Log     *Log
 	Applied int    // entries of Log applied here, [0, Applied)
@@ -93,12 +95,20 @@ type Host struct {
 	random    uint64
 }
 
-var (
-	_ group.Host  = (*Host)(nil)
-	_ group.Noter = (*Host)(nil)
-)
+var _ group.Host = (*Host)(nil)
 
-// Note implements group.Noter.
+// ClusterTime implements group.Host.
+func (h *Host) ClusterTime() (model.Wall, bool) { return h.Wall(), h.WallTrusted() }
+
+// AskThen implements group.Host.
+func (*Host) AskThen(_ model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+	then(nil, model.Errorf(model.Unimplemented, "this host reaches no other group"))
+}
+
+// Info implements group.Host.
+func (h *Host) Info(text string) { h.Note(text) }
+
+// Note implements group.Host.
 func (h *Host) Note(text string) { h.Notes = append(h.Notes, text) }
 
 // New makes a host of one replica with an empty log; it does not lead.
@@ -267,7 +277,7 @@ func (h *Host) StepWall(by time.Duration) {
 	h.stepped = h.WallNow
 }
 
-// LastForwardStep implements group.StepWatcher.
+// LastForwardStep implements group.Host.
 func (h *Host) LastForwardStep() model.Wall { return h.stepped }
 
 // WallShared implements group.Host.
@@ -329,7 +339,7 @@ func (h *Host) Rand() uint64 {
 }
 
 // Catalog implements group.Host.
-func (h *Host) Catalog() model.Catalog { return h.Cat }
+func (h *Host) Catalog() call.Catalog { return h.Cat }
 
 // NotLeader implements group.Host.
 func (h *Host) NotLeader() *model.Error {

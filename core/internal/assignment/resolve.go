@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/auth"
@@ -90,7 +92,7 @@ type matches struct {
 // Resolve returns the topics of each subscription, by ID. Equal subscriptions share their list.
 //
 // It subtracts its work from budget. If that runs out, it returns false and must be called again.
-func (r *Resolver) Resolve(catalog model.Catalog, subscriptions []Subscription, budget *int,
+func (r *Resolver) Resolve(catalog call.Catalog, subscriptions []Subscription, budget *int,
 ) (topics [][]*model.Topic, complete bool) {
 	if !r.matchPatterns(catalog, subscriptions, budget) {
 		return nil, false
@@ -108,7 +110,7 @@ func (r *Resolver) Resolve(catalog model.Catalog, subscriptions []Subscription, 
 }
 
 // matchPatterns also forgets the regular expressions that are no longer used.
-func (r *Resolver) matchPatterns(catalog model.Catalog, subscriptions []Subscription, budget *int) (complete bool) {
+func (r *Resolver) matchPatterns(catalog call.Catalog, subscriptions []Subscription, budget *int) (complete bool) {
 	previous := r.patterns
 	r.patterns = map[string]*matches{}
 	complete = true
@@ -123,7 +125,7 @@ func (r *Resolver) matchPatterns(catalog model.Catalog, subscriptions []Subscrip
 	return complete
 }
 
-func (m *matches) update(catalog model.Catalog, pattern string, budget *int) (complete bool) {
+func (m *matches) update(catalog call.Catalog, pattern string, budget *int) (complete bool) {
 	m.topics = slices.DeleteFunc(m.topics, func(id model.TopicID) bool {
 		_, exists := catalog.TopicByID(id)
 		return !exists
@@ -158,14 +160,14 @@ func (m *matches) update(catalog model.Catalog, pattern string, budget *int) (co
 	return true
 }
 
-func (r *Resolver) topicsOf(catalog model.Catalog, s Subscription) (topics []*model.Topic) {
+func (r *Resolver) topicsOf(catalog call.Catalog, s Subscription) (topics []*model.Topic) {
 	for _, name := range s.Topics {
 		if t, exists := catalog.Topic(name); exists {
 			topics = append(topics, t)
 		}
 	}
 	if s.Pattern != "" {
-		rules := auth.PolicyOf(catalog).RulesOfViewer(s.Viewer)
+		rules := call.PolicyOf(catalog).RulesOfViewer(s.Viewer)
 		for _, id := range r.patterns[s.Pattern].topics {
 			if t, exists := catalog.TopicByID(id); exists && rules.ShowTopic(t.Name) {
 				topics = append(topics, t)

@@ -12,7 +12,7 @@ import (
 )
 
 type catalog struct {
-	model.Catalog
+	call.Catalog
 	policy auth.Policy
 }
 

@@ -12,8 +12,8 @@ import (
 
 // Check returns an error unless the caller's credential is valid and its rules allow the call.
 // The catalog may be nil for a builtin caller.
-func Check(catalog model.Catalog, caller auth.Caller, c call.Client, now model.Wall) *model.Error {
-	policy := auth.PolicyOf(catalog)
+func Check(catalog call.Catalog, caller auth.Caller, c call.Client, now model.Wall) *model.Error {
+	policy := call.PolicyOf(catalog)
 	if err := policy.Verify(caller, now); err != nil || caller.Builtin == auth.Admin {
 		return err
 	}
@@ -41,7 +41,7 @@ func groupsHint(caller auth.Caller) string {
 }
 
 type checker struct {
-	catalog   model.Catalog
+	catalog   call.Catalog
 	caller    auth.Caller
 	principal string
 	rules     auth.Rules
@@ -163,18 +163,14 @@ func (k checker) locate(c *call.LocatePartitions) (err *model.Error) {
 	return err
 }
 
-type producerCatalog interface {
-	ProducerName(id model.ProducerID) (name, owner string, issued bool)
-}
-
 // publish also checks the producer id. A batch under another principal's id would make that
 // principal's next messages look like duplicates.
 func (k checker) publish(topic string, id model.ProducerID) *model.Error {
 	if err := k.need(auth.Publish, topic); err != nil || id == 0 {
 		return err
 	}
-	if catalog, ok := k.catalog.(producerCatalog); ok {
-		name, owner, issued := catalog.ProducerName(id)
+	if k.catalog != nil {
+		name, owner, issued := k.catalog.ProducerName(id)
 		// Producers from before authentication keep working. The coordinators' have no owner either.
 		if owner == k.principal || issued && owner == "" && !strings.HasPrefix(name, "dead-letters.") {
 			return nil

@@ -42,7 +42,7 @@ func (k checker) rulesFor(operation auth.Permission) auth.Rules {
 	}
 	caller := k.caller
 	caller.Kafka = auth.KafkaNeeds{Topic: operation}
-	return auth.PolicyOf(k.catalog).RulesOf(caller)
+	return call.PolicyOf(k.catalog).RulesOf(caller)
 }
 
 // reroutedTopic returns the dead-letter topic whose messages an update of a subscription changes, if any.

@@ -57,6 +57,6 @@ func (k checker) lookup(c *call.Lookup) *model.Error {
 	if c.Alias == "" {
 		return k.describe(k.rules.ShowTopic(c.Topic), c.Topic)
 	}
-	s, ok := model.SubscriptionByAlias(k.catalog, c.Alias)
+	s, ok := k.catalog.SubscriptionByAlias(c.Alias)
 	return k.describe(!ok || k.rules.ShowSubscription(s.Ref()), c.Alias)
 }

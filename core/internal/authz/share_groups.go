@@ -68,10 +68,10 @@ func (k checker) bindShareGroup(c *call.BindShareGroup) *model.Error {
 		return err
 	}
 	// Dead letters are copies, so whoever has chosen their topic must be allowed to read the messages.
-	config := model.ShareCatalogOf(k.catalog).GroupConfig(c.Group)
+	config := k.catalog.GroupConfig(c.Group)
 	grantor := auth.Caller{Principal: config.Grantor, Groups: auth.Groups(config.GrantorGroups),
 		Kafka: auth.KafkaNeeds{Topic: auth.KafkaRead}}
-	if config.Grantor == "" || auth.PolicyOf(k.catalog).RulesOf(grantor).Allow(auth.Consume, c.Topic) {
+	if config.Grantor == "" || call.PolicyOf(k.catalog).RulesOf(grantor).Allow(auth.Consume, c.Topic) {
 		return nil
 	}
 	err := model.Errorf(model.PermissionDenied, "the dead-letter topic of group %q was set by principal %q, which lacks "+
@@ -86,7 +86,7 @@ func (k checker) configureGroup(r *call.ConfigureGroup) *model.Error {
 		return err
 	}
 	var asked model.SubscriptionSettings
-	shares := model.ShareCatalogOf(k.catalog)
+	shares := k.catalog
 	futureTopic := "" // of the subscriptions that the group has yet to create
 	if r.SetsMaxAttempts {
 		asked.MaxAttempts = cmp.Or(r.Config.Share.MaxAttempts, model.DefaultShareAttempts)

@@ -24,7 +24,7 @@ type collector struct {
 	task tier.Task
 	// released is the state of the last manifest that is verified, is the newest, and has replaced the older ones.
 	released   State
-	owned      []uint64 // see tier.Settings
+	owned      []uint64 // see model.Tiering
 	queue      []sweep  // by due time
 	sweepAllAt model.Mono
 }

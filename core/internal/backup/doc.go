@@ -20,6 +20,6 @@
 //   - Writer.End and Writer.Covered advance only once no listed manifest hides the writer's.
 //   - A manifest with a higher index is removed only if it was listed before the leadership was confirmed.
 //   - A restore reports every sign that it returns less than the source had saved.
-//   - Another cluster's objects are deleted only if tier.Settings.Owned lists that cluster.
+//   - Another cluster's objects are deleted only if model.Tiering.Owned lists that cluster.
 //   - A cluster that was found to write after the restore becomes owned only after a report has said so (ownership.go).
 package backup

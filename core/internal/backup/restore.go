@@ -41,8 +41,8 @@ type Source struct {
 	Groups       []model.GroupID // the coordinators and partitions
 }
 
-// restoreCatalog is the part of the catalog that only restores use.
-type restoreCatalog interface {
+// Metadata is the part of the metadata's state that only restores use.
+type Metadata interface {
 	Origin() *Origin
 	DescribeSource(manifest []byte) Source
 }
@@ -55,7 +55,8 @@ type restoreCatalog interface {
 //
 // Every step is idempotent, so a new leader starts over at step 2.
 type Restorer struct {
-	Writer *Writer // of the metadata group
+	Writer   *Writer // of the metadata group
+	Metadata Metadata
 	// Ask sends a request to a group's leader, and calls done later.
 	Ask func(g model.GroupID, req call.Request, done func(call.Response, *model.Error))
 
@@ -66,12 +67,12 @@ type Restorer struct {
 	ownership *ownershipCheck // of the last cluster that a client wanted to own
 }
 
-func (r *Restorer) catalog() model.Catalog { return r.Writer.Group.Catalog() }
+func (r *Restorer) catalog() call.Catalog { return r.Writer.Group.Catalog() }
 
-func (r *Restorer) origin() *Origin { return r.catalog().(restoreCatalog).Origin() }
+func (r *Restorer) origin() *Origin { return r.Metadata.Origin() }
 
 func (r *Restorer) describe(catalog loaded) Source {
-	return r.catalog().(restoreCatalog).DescribeSource(catalog.data)
+	return r.Metadata.DescribeSource(catalog.data)
 }
 
 // Handle responds to a client at once, and starts the work that the request needs.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -43,7 +45,7 @@ type State struct {
 type Group interface {
 	Leading() bool
 	Wall() model.Wall
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	Applied() uint64
 	ClosedEnd() model.Offset // of a partition's closed segments; 0 for other groups
 	// LocalStart returns a partition's first offset on disk.

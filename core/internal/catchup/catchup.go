@@ -33,7 +33,7 @@ type Host interface {
 	Now() model.Mono
 	Self() model.NodeID
 	// Catalog is nil until the node has joined a cluster.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// Leads reports whether the node leads a group.
 	Leads(model.GroupID) bool
 	// IsUp reports whether a replica's node is known to run, with the data directory that holds the replica.
@@ -110,7 +110,7 @@ func (t *Tracker) askMetadata() {
 	})
 }
 
-func (t *Tracker) startPass(catalog model.Catalog) {
+func (t *Tracker) startPass(catalog call.Catalog) {
 	isHere := func(r model.Replica) bool { return r.Node == t.host.Self() }
 	isWiped := func(r model.Replica) bool { return isHere(r) && !t.host.IsUp(r) }
 	lacksQuorum, awaitsData := false, false

@@ -11,7 +11,7 @@ import (
 const partition model.GroupID = 7
 
 type fakeCatalog struct {
-	model.Catalog
+	call.Catalog
 	version uint64
 	change  model.Change
 	isLost  bool
@@ -45,7 +45,7 @@ type fakeNode struct {
 
 func (n *fakeNode) Now() model.Mono  { return n.now }
 func (*fakeNode) Self() model.NodeID { return "a" }
-func (n *fakeNode) Catalog() model.Catalog {
+func (n *fakeNode) Catalog() call.Catalog {
 	return fakeCatalog{version: n.version, change: n.change, isLost: n.isLost}
 }
 func (*fakeNode) Leads(model.GroupID) bool { return false }

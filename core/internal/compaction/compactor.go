@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -68,7 +69,7 @@ type Log interface {
 // Compactor compacts one partition during one leadership.
 type Compactor struct {
 	cfg     Config
-	h       host.Group
+	h       group.Host
 	log     Log
 	pass    *pass
 	stopped bool
@@ -118,7 +119,7 @@ type Compactor struct {
 }
 
 // New returns a compactor that does nothing until Advance is called.
-func New(cfg Config, h host.Group, log Log) *Compactor {
+func New(cfg Config, h group.Host, log Log) *Compactor {
 	cfg.MaxKeys = cmp.Or(cfg.MaxKeys, 3<<20)
 	cfg.Rate = cmp.Or(cfg.Rate, 32<<20)
 	return &Compactor{cfg: cfg, h: h, log: log, producer: model.ProducerID(h.Rand() | 1)}
@@ -298,7 +299,7 @@ func (c *Compactor) deleteChunks(chunks model.GroupID) model.Mono {
 		return now.Add(retryAfter) // the backup's index may still list the chunks
 	}
 	d.asked = true
-	c.h.Call(chunks, &call.LogStart{Offset: d.below}, func(_ call.Response, err *model.Error) {
+	c.h.AskThen(chunks, &call.LogStart{Offset: d.below}, func(_ call.Response, err *model.Error) {
 		d.asked = false
 		d.failure.observe(c.h.Now(), err)
 		d.at = c.h.Now().Add(retryAfter)
@@ -340,7 +341,7 @@ func (c *Compactor) evictChunks(topic *model.Topic, chunks model.GroupID) model.
 		return e.at
 	}
 	e.asked = true
-	c.h.Call(chunks, &call.EvictChunks{Before: below}, func(_ call.Response, err *model.Error) {
+	c.h.AskThen(chunks, &call.EvictChunks{Before: below}, func(_ call.Response, err *model.Error) {
 		e.asked = false
 		e.failure.observe(c.h.Now(), err)
 		if err == nil {

@@ -6,17 +6,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
-	"github.com/tapedeck/tapedeck/core/internal/host"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-type oneTopic struct{ model.Catalog }
+type oneTopic struct{ call.Catalog }
 
 func (oneTopic) TopicByID(model.TopicID) (*model.Topic, bool) {
 	return &model.Topic{Name: "t", Cleanup: model.Cleanup{Policy: model.CleanupCompact}}, true
@@ -28,7 +28,7 @@ func (oneTopic) Topic(string) (*model.Topic, bool) {
 
 // fakeHost serves reads of messages with distinct keys, and refuses writes while it is full.
 type fakeHost struct {
-	host.Group
+	group.Host
 	now    model.Mono
 	full   bool
 	passes int
@@ -39,14 +39,14 @@ type fakeHost struct {
 	stored  []batch.View
 }
 
-func (h *fakeHost) Now() model.Mono           { return h.now }
-func (h *fakeHost) Rand() uint64              { return uint64(h.now) }
-func (*fakeHost) Catalog() model.Catalog      { return oneTopic{} }
-func (*fakeHost) Backup() host.BackupProgress { return host.BackupProgress{} }
-func (h *fakeHost) Compactions() *int         { return &h.passes }
-func (*fakeHost) Submit(j *work.Job)          { j.Run(); j.Done() }
+func (h *fakeHost) Now() model.Mono            { return h.now }
+func (h *fakeHost) Rand() uint64               { return uint64(h.now) }
+func (*fakeHost) Catalog() call.Catalog        { return oneTopic{} }
+func (*fakeHost) Backup() group.BackupProgress { return group.BackupProgress{} }
+func (h *fakeHost) Compactions() *int          { return &h.passes }
+func (*fakeHost) Submit(j *work.Job)           { j.Run(); j.Done() }
 
-func (h *fakeHost) Call(_ model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+func (h *fakeHost) AskThen(_ model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	if r, ok := req.(*call.Read); ok {
 		v := batch.Encode([]batch.Message{{Key: fmt.Append(nil, "k", r.Offset)}}, batch.Options{})
 		v.Stamp(r.Offset, 1)
@@ -188,7 +188,7 @@ func TestAPassOnAFullDiskLetsOthersFreeSpace(t *testing.T) {
 
 type tieredCatalog struct{ oneTopic }
 
-func (tieredCatalog) Tiering() tier.Settings         { return tier.Settings{FirstTopic: 1} }
+func (tieredCatalog) Tiering() model.Tiering         { return model.Tiering{FirstTopic: 1} }
 func (tieredCatalog) ClusterVersion() compat.Version { return compat.V4 }
 
 // tieredHost has every message in its backup, and the groups below nextSavedGroup.
@@ -197,14 +197,14 @@ type tieredHost struct {
 	nextSavedGroup model.Offset
 }
 
-func (*tieredHost) Catalog() model.Catalog { return tieredCatalog{} }
-func (*tieredHost) Wall() model.Wall       { return 1 }
+func (*tieredHost) Catalog() call.Catalog { return tieredCatalog{} }
+func (*tieredHost) Wall() model.Wall      { return 1 }
 
-func (h *tieredHost) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+func (h *tieredHost) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	_, describes := req.(*call.DescribeTier)
 	switch {
 	case !describes:
-		h.fakeHost.Call(g, req, then)
+		h.fakeHost.AskThen(g, req, then)
 	case g == model.MetaGroup:
 		then(&call.TierStatus{BackupEnd: h.nextSavedGroup}, nil)
 	default:
@@ -238,12 +238,12 @@ type lowDiskHost struct {
 	room uint64
 }
 
-func (h *lowDiskHost) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+func (h *lowDiskHost) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	if r, ok := req.(*call.Append); ok && diskspace.EntryCost(len(r.Batch)) > h.room {
 		then(nil, model.Reasoned(model.ResourceExhausted, model.ReasonDiskFull, 0, "no room"))
 		return
 	}
-	h.fakeHost.Call(g, req, then)
+	h.fakeHost.AskThen(g, req, then)
 }
 
 func TestChunksFitIntoTheRoomThatPublishesLeave(t *testing.T) {

@@ -156,7 +156,7 @@ func (p *pass) advance() model.Mono {
 func (p *pass) call(g model.GroupID, req call.Request, then func(call.Response)) {
 	c := p.c
 	p.busy = true
-	c.h.Call(g, req, func(resp call.Response, err *model.Error) {
+	c.h.AskThen(g, req, func(resp call.Response, err *model.Error) {
 		if c.pass != p {
 			return // the pass ended during the call
 		}

@@ -12,7 +12,7 @@ const maxDismissed = 1000
 // RequestHost is the gateway, for one request. A failure of its own ends the request.
 type RequestHost interface {
 	// WithFreshCatalog runs then with a catalog that has all changes committed so far.
-	WithFreshCatalog(then func(model.Catalog))
+	WithFreshCatalog(then func(call.Catalog))
 	// Call asks a raft group's leader.
 	Call(g model.GroupID, req call.Request, then func(call.Response))
 	Reply(result call.ClientResult, err *model.Error)
@@ -25,7 +25,7 @@ func Dismiss(h RequestHost, c *call.DismissDeadLetters) {
 		h.Reply(nil, err)
 		return
 	}
-	h.WithFreshCatalog(func(catalog model.Catalog) {
+	h.WithFreshCatalog(func(catalog call.Catalog) {
 		t, err := resolve.Topic(catalog, c.Topic, 0)
 		if err == nil {
 			err = resolve.CheckPartition(t, "partition", c.Partition)
@@ -67,9 +67,9 @@ func closeOffsets(h RequestHost, c *call.DismissDeadLetters, group model.GroupID
 
 // Backlog returns the part of a topic's backlog that the catalog knows. Without hasStatus, the partitions cannot
 // leave out the letters of a consumer.
-func Backlog(catalog model.Catalog, t *model.Topic) call.DeadLetterBacklog {
+func Backlog(catalog call.Catalog, t *model.Topic) call.DeadLetterBacklog {
 	ref, hasOthers := consumer(catalog, t)
 	backlog := call.DeadLetterBacklog{Consumer: ref, AtMost: hasOthers || t.Cleanup.Compacts()}
-	backlog.Sources = uint32(model.CountDeadLetterSources(catalog, t.Name))
+	backlog.Sources = uint32(catalog.CountDeadLetterSources(t.Name))
 	return backlog
 }

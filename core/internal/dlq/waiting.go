@@ -4,6 +4,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -11,12 +13,12 @@ import (
 
 // WaitingEnd returns the offset below which the open messages of a partition are waiting dead letters. It is 0 unless
 // the topic is a dead-letter topic.
-func WaitingEnd(c model.Catalog, t *model.Topic, p model.Partition) model.Offset {
-	if !model.IsDeadLetterTopic(c, t.Name) {
+func WaitingEnd(c call.Catalog, t *model.Topic, p model.Partition) model.Offset {
+	if c.CountDeadLetterSources(t.Name) == 0 {
 		return 0
 	}
 	end := model.Offset(math.MaxUint64)
-	for _, s := range model.SubscriptionsOf(c, t) {
+	for _, s := range c.SubscriptionsOf(t) {
 		if !isResponsible(s) {
 			continue
 		}
@@ -30,8 +32,8 @@ func WaitingEnd(c model.Catalog, t *model.Topic, p model.Partition) model.Offset
 
 // consumer returns a subscription that is responsible for a topic's new dead letters, or "". hasOthers reports
 // whether the topic has a subscription that is not responsible, but may have handled some of them.
-func consumer(c model.Catalog, t *model.Topic) (ref string, hasOthers bool) {
-	for _, s := range model.SubscriptionsOf(c, t) {
+func consumer(c call.Catalog, t *model.Topic) (ref string, hasOthers bool) {
+	for _, s := range c.SubscriptionsOf(t) {
 		if !isResponsible(s) {
 			hasOthers = hasOthers || !IsSnapshot(s)
 		} else if ref == "" {

@@ -3,6 +3,8 @@ package gaps
 import (
 	"maps"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -13,7 +15,7 @@ type Cache struct {
 }
 
 // Search returns the search for a partition's log, or nil if that is too short for a gap.
-func (c *Cache) Search(catalog model.Catalog, group model.GroupID, log Log) *Search {
+func (c *Cache) Search(catalog call.Catalog, group model.GroupID, log Log) *Search {
 	if log.Next < Unit {
 		return nil
 	}
@@ -29,7 +31,7 @@ func (c *Cache) Search(catalog model.Catalog, group model.GroupID, log Log) *Sea
 	return s
 }
 
-func (c *Cache) prune(catalog model.Catalog) {
+func (c *Cache) prune(catalog call.Catalog) {
 	if c.searches == nil {
 		c.searches = map[model.GroupID]*Search{}
 	}

@@ -21,12 +21,12 @@ func Bind(h Host, c *call.BindShareGroup) {
 		return
 	}
 	if !c.Create {
-		h.WithFreshCatalog(func(catalog model.Catalog) { replyWithExisting(h, catalog, c) })
+		h.WithFreshCatalog(func(catalog call.Catalog) { replyWithExisting(h, catalog, c) })
 		return
 	}
 	// A fetch needs no membership, so nothing else has checked the group's type.
 	unlessConsumerGroup(h, c.Group, func() {
-		h.WithFreshCatalog(func(catalog model.Catalog) { createBinding(h, catalog, c) })
+		h.WithFreshCatalog(func(catalog call.Catalog) { createBinding(h, catalog, c) })
 	})
 }
 
@@ -53,7 +53,7 @@ func unlessConsumerGroup(h Host, group string, then func()) {
 }
 
 // lookBinding returns neither a binding nor an error if the group can use a subscription, but does not yet.
-func lookBinding(catalog model.Catalog, c *call.BindShareGroup) (*call.ShareBinding, *model.Error) {
+func lookBinding(catalog call.Catalog, c *call.BindShareGroup) (*call.ShareBinding, *model.Error) {
 	t, err := resolve.Topic(catalog, c.Topic, c.TopicID)
 	if err != nil {
 		return nil, err
@@ -78,11 +78,11 @@ func lookBinding(catalog model.Catalog, c *call.BindShareGroup) (*call.ShareBind
 		return nil, nil
 	}
 	return &call.ShareBinding{Subscription: *s, Partitions: uint32(len(t.Partitions)),
-		Config: model.ShareCatalogOf(catalog).GroupConfig(c.Group)}, nil
+		Config: catalog.GroupConfig(c.Group)}, nil
 }
 
-func checkDeadLetterTopic(catalog model.Catalog, group string) *model.Error {
-	name := model.ShareCatalogOf(catalog).GroupConfig(group).Share.DeadLetterTopic
+func checkDeadLetterTopic(catalog call.Catalog, group string) *model.Error {
+	name := catalog.GroupConfig(group).Share.DeadLetterTopic
 	if t, exists := catalog.Topic(name); name == "" || (exists && !t.Detached) {
 		return nil
 	}
@@ -90,7 +90,7 @@ func checkDeadLetterTopic(catalog model.Catalog, group string) *model.Error {
 		"create it, or change errors.deadletterqueue.topic.name", group)
 }
 
-func replyWithExisting(h Host, fresh model.Catalog, c *call.BindShareGroup) {
+func replyWithExisting(h Host, fresh call.Catalog, c *call.BindShareGroup) {
 	bound, err := lookBinding(fresh, c)
 	switch {
 	case err != nil:
@@ -104,7 +104,7 @@ func replyWithExisting(h Host, fresh model.Catalog, c *call.BindShareGroup) {
 }
 
 // createBinding creates the group's subscription, or records that the group uses an existing one.
-func createBinding(h Host, fresh model.Catalog, c *call.BindShareGroup) {
+func createBinding(h Host, fresh call.Catalog, c *call.BindShareGroup) {
 	t, err := resolve.Topic(fresh, c.Topic, c.TopicID)
 	if err != nil {
 		h.Reply(nil, err)
@@ -131,7 +131,7 @@ func createBinding(h Host, fresh model.Catalog, c *call.BindShareGroup) {
 			return
 		}
 	}
-	share := model.ShareCatalogOf(fresh).GroupConfig(c.Group).Share
+	share := fresh.GroupConfig(c.Group).Share
 	start := share.Start(cmp.Or(c.WaitsSince, c.Now))
 	if start.Kind == model.StartLatest && c.WaitsSince != 0 {
 		start = model.Start{Kind: model.StartTime, Time: c.WaitsSince}

@@ -59,7 +59,7 @@ func describe(h Host, c *call.GetGroup, d *call.GroupDescription) {
 }
 
 // groupPartitions merges a group's offsets with its assignments. The unassigned partitions have neither.
-func groupPartitions(catalog model.Catalog, d *call.GroupDescription) (out, unassigned []call.GroupPartition) {
+func groupPartitions(catalog call.Catalog, d *call.GroupDescription) (out, unassigned []call.GroupPartition) {
 	rows := map[model.GroupID]int{}
 	row := func(topic string, p model.Partition) *call.GroupPartition {
 		t, err := kafkaTopic(catalog, topic, p)
@@ -122,9 +122,9 @@ func blockingPartitions(h Host, d *call.GroupDescription) (blocking []call.Group
 }
 
 // withShareGroup returns a coordinator's description, which may be nil, with what the catalog knows of a share group.
-func withShareGroup(catalog model.Catalog, name string, d *call.GroupDescription,
+func withShareGroup(catalog call.Catalog, name string, d *call.GroupDescription,
 ) (*call.GroupDescription, *model.Error) {
-	subscriptions := model.ShareCatalogOf(catalog).ShareSubscriptions(name)
+	subscriptions := catalog.ShareSubscriptions(name)
 	switch {
 	case d == nil && len(subscriptions) == 0:
 		return nil, consumergroup.NotFound(name)
@@ -153,8 +153,8 @@ func withShareGroup(catalog model.Catalog, name string, d *call.GroupDescription
 
 // GetConfig replies with a group's configuration. Without a name, it adds the names of all groups that have one.
 func GetConfig(h Host, c *call.GetGroupConfig) {
-	reply := func(catalog model.Catalog) {
-		shares := model.ShareCatalogOf(catalog)
+	reply := func(catalog call.Catalog) {
+		shares := catalog
 		result := &call.GroupConfigResult{Config: shares.GroupConfig(c.Group), MapVersion: catalog.Version()}
 		if c.Group == "" {
 			result.Names = shares.ConfiguredGroups()

@@ -35,13 +35,13 @@ import (
 // The end of the request cancels the calls and waits in progress.
 type Host interface {
 	// Catalog returns the local catalog, which can be behind.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// CheckCatalog returns an error while the local catalog is being rebuilt, and lacks what it had before.
 	CheckCatalog() *model.Error
 	// WithCatalog runs then with a catalog that can be behind.
-	WithCatalog(then func(model.Catalog))
+	WithCatalog(then func(call.Catalog))
 	// WithFreshCatalog runs then with a catalog that has all changes committed so far. A failure ends the request.
-	WithFreshCatalog(then func(model.Catalog))
+	WithFreshCatalog(then func(call.Catalog))
 	// Refresh is WithFreshCatalog for a caller that handles the failure.
 	Refresh(then func(*model.Error))
 	// WaitCatalog runs then when the local catalog has reached a version, or with an error after a timeout.

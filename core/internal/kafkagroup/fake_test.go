@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -22,7 +21,7 @@ var (
 
 // fakeCatalog has two coordinators, and the topic "orders" with two partitions.
 type fakeCatalog struct {
-	model.Catalog
+	call.Catalog
 	version   uint64
 	cluster   compat.Version
 	restoring bool
@@ -33,7 +32,7 @@ type fakeCatalog struct {
 
 func (c *fakeCatalog) Version() uint64                { return c.version }
 func (c *fakeCatalog) ClusterVersion() compat.Version { return c.cluster }
-func (c *fakeCatalog) Tiering() tier.Settings         { return tier.Settings{Restoring: c.restoring} }
+func (c *fakeCatalog) Tiering() model.Tiering         { return model.Tiering{Restoring: c.restoring} }
 func (c *fakeCatalog) Topics() []*model.Topic         { return []*model.Topic{c.orders} }
 func (c *fakeCatalog) ConfiguredGroups() []string     { return []string{"g"} }
 
@@ -110,13 +109,13 @@ func newHost(t *testing.T) *fakeHost {
 	}
 }
 
-func (h *fakeHost) Catalog() model.Catalog               { return &h.local }
-func (h *fakeHost) CheckCatalog() *model.Error           { return h.rebuildErr }
-func (h *fakeHost) CheckPermission() *model.Error        { return h.permissionErr }
-func (h *fakeHost) Ended() bool                          { return h.ended }
-func (h *fakeHost) WithCatalog(then func(model.Catalog)) { then(&h.local) }
+func (h *fakeHost) Catalog() call.Catalog               { return &h.local }
+func (h *fakeHost) CheckCatalog() *model.Error          { return h.rebuildErr }
+func (h *fakeHost) CheckPermission() *model.Error       { return h.permissionErr }
+func (h *fakeHost) Ended() bool                         { return h.ended }
+func (h *fakeHost) WithCatalog(then func(call.Catalog)) { then(&h.local) }
 
-func (h *fakeHost) WithFreshCatalog(then func(model.Catalog)) {
+func (h *fakeHost) WithFreshCatalog(then func(call.Catalog)) {
 	h.Refresh(func(err *model.Error) {
 		if err != nil {
 			h.Reply(nil, err)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -52,7 +51,7 @@ func (l *groupListing) finishRound(round call.ListGroups, groups []call.GroupSum
 	}
 	isVisible := func(string) bool { return true }
 	if caller, isAuthenticated := l.h.Caller(); isAuthenticated {
-		isVisible = auth.PolicyOf(l.h.Catalog()).RulesOf(caller).ShowGroup
+		isVisible = call.PolicyOf(l.h.Catalog()).RulesOf(caller).ShowGroup
 	}
 	for _, g := range groups {
 		if g.Name > l.page.After && isVisible(g.Name) && !l.isFull() {
@@ -71,8 +70,8 @@ func (l *groupListing) isFull() bool {
 }
 
 // withShareGroups adds a round's share groups that only the catalog knows, and sorts all by name.
-func withShareGroups(catalog model.Catalog, round call.ListGroups, groups []call.GroupSummary) []call.GroupSummary {
-	names := model.ShareCatalogOf(catalog).ShareGroups()
+func withShareGroups(catalog call.Catalog, round call.ListGroups, groups []call.GroupSummary) []call.GroupSummary {
+	names := catalog.ShareGroups()
 	from, to := round.Range(len(names), func(i int) string { return names[i] })
 	for _, name := range names[from:to] {
 		groups = append(groups, consumergroup.EmptyShareGroup(name))

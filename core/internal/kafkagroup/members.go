@@ -46,7 +46,7 @@ func consumerHeartbeat(h Host, coordinator model.GroupID, c call.ConsumerHeartbe
 	c.Revision = 0
 	c.Viewer = auth.Viewer{}
 	if caller, isAuthenticated := h.Caller(); isAuthenticated {
-		c.Viewer = auth.PolicyOf(h.Catalog()).ViewerOf(caller)
+		c.Viewer = call.PolicyOf(h.Catalog()).ViewerOf(caller)
 	}
 	send := func() {
 		c.MapVersion = h.Catalog().Version()
@@ -91,7 +91,7 @@ func commitOffsets(h Host, coordinator model.GroupID, c *call.CommitOffsets) {
 }
 
 // kafkaTopic returns the topic of a partition that Kafka clients can see.
-func kafkaTopic(catalog model.Catalog, name string, p model.Partition) (*model.Topic, *model.Error) {
+func kafkaTopic(catalog call.Catalog, name string, p model.Partition) (*model.Topic, *model.Error) {
 	t, ok := catalog.Topic(name)
 	if !ok || t.Detached || t.IsHidden() {
 		return nil, model.Errorf(model.NotFound, "topic %.260q does not exist", name)

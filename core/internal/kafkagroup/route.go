@@ -27,7 +27,7 @@ func Route(h Host, c call.GroupCall) {
 		dispatch(h, coordinator, c)
 		return
 	}
-	h.WithFreshCatalog(func(catalog model.Catalog) {
+	h.WithFreshCatalog(func(catalog call.Catalog) {
 		if hasShareSubscriptions(catalog, c.GroupName()) {
 			h.Reply(nil, consumergroup.NotAConsumerGroup(c.GroupName()))
 			return
@@ -57,7 +57,7 @@ func dispatch(h Host, coordinator model.GroupID, c call.GroupCall) {
 	}
 }
 
-func coordinatorOf(catalog model.Catalog, name string) model.GroupID {
+func coordinatorOf(catalog call.Catalog, name string) model.GroupID {
 	return call.GroupCoordinator(name, call.CountCoordinators(catalog))
 }
 
@@ -72,8 +72,8 @@ func startsConsumerGroup(c call.GroupCall) bool {
 	return false
 }
 
-func hasShareSubscriptions(catalog model.Catalog, name string) bool {
-	return len(model.ShareCatalogOf(catalog).ShareSubscriptions(name)) > 0
+func hasShareSubscriptions(catalog call.Catalog, name string) bool {
+	return len(catalog.ShareSubscriptions(name)) > 0
 }
 
 // forward replies with the coordinator's response.
@@ -84,7 +84,7 @@ func forward(h Host, coordinator model.GroupID, req call.Request, wait time.Dura
 // withTopics runs then with a fresh catalog, outside a restore. A stale one would hide a new topic's
 // offsets, and the consumer would reset its position.
 func withTopics(h Host, then func()) {
-	h.WithFreshCatalog(func(catalog model.Catalog) {
+	h.WithFreshCatalog(func(catalog call.Catalog) {
 		if err := tier.SettingsOf(catalog).CheckOpen(); err != nil {
 			h.Reply(nil, err)
 			return
@@ -113,7 +113,7 @@ func deleteGroup(h Host, coordinator model.GroupID, c *call.DeleteGroup) {
 	askForGroup(h, &call.GetGroup{GroupRef: c.GroupRef}, func(d *call.GroupDescription) {
 		switch {
 		case d == nil:
-			h.WithFreshCatalog(func(catalog model.Catalog) {
+			h.WithFreshCatalog(func(catalog call.Catalog) {
 				if !hasShareSubscriptions(catalog, c.Group) {
 					h.Reply(nil, consumergroup.NotFound(c.Group))
 					return

@@ -30,7 +30,7 @@ type Host interface {
 	Now() model.Mono
 	Self() model.NodeID
 	// Catalog is nil until the node has joined a cluster.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// LedGroups yields the groups that the node leads, by ID.
 	LedGroups() iter.Seq[model.GroupID]
 	// Leads reports whether the node leads a group.
@@ -123,7 +123,7 @@ func (r *Recorder) Tick() {
 		r.watchDelegates(catalog)
 		return
 	}
-	pause := min(minPause+pausePerGroup*time.Duration(model.GroupCount(catalog)), maxPause)
+	pause := min(minPause+pausePerGroup*time.Duration(catalog.GroupCount()), maxPause)
 	for _, change := range changes {
 		r.changed[change.Group] = true
 	}
@@ -136,7 +136,7 @@ func (r *Recorder) Tick() {
 }
 
 // outdated returns the partitions whose record is not the chosen node.
-func outdated(catalog model.Catalog, groups []model.GroupID,
+func outdated(catalog call.Catalog, groups []model.GroupID,
 	choose func(*model.Group) model.NodeID) (changes []call.PartitionLeader) {
 	for _, id := range groups {
 		g, exists := catalog.Group(id)
@@ -151,7 +151,7 @@ func outdated(catalog model.Catalog, groups []model.GroupID,
 }
 
 // withoutAwaited leaves the changes that a recorded broker may still make itself to the next comparison.
-func (r *Recorder) withoutAwaited(catalog model.Catalog, changes []call.PartitionLeader) (due []call.PartitionLeader) {
+func (r *Recorder) withoutAwaited(catalog call.Catalog, changes []call.PartitionLeader) (due []call.PartitionLeader) {
 	now := r.host.Now()
 	earlier := r.awaited
 	r.awaited = map[model.GroupID]model.Mono{}
@@ -174,7 +174,7 @@ func (r *Recorder) withoutAwaited(catalog model.Catalog, changes []call.Partitio
 }
 
 // expectsHandover reports whether a visible partition's recorded broker works, and may have records with key order out.
-func (r *Recorder) expectsHandover(catalog model.Catalog, id model.GroupID) bool {
+func (r *Recorder) expectsHandover(catalog call.Catalog, id model.GroupID) bool {
 	g, _ := catalog.Group(id)
 	recorded := g.KafkaLeader.Node
 	if !model.IsBroker(catalog, recorded) || !r.host.Responds(recorded) {
@@ -182,7 +182,7 @@ func (r *Recorder) expectsHandover(catalog model.Catalog, id model.GroupID) bool
 	}
 	t, _ := catalog.TopicByID(g.Topic)
 	hasKeyOrder := func(s *model.Subscription) bool { return s.Settings.KeyOrdered }
-	return slices.ContainsFunc(model.SubscriptionsOf(catalog, t), hasKeyOrder)
+	return slices.ContainsFunc(catalog.SubscriptionsOf(t), hasKeyOrder)
 }
 
 // HandOver proposes successors for the partitions whose record is this node. The caller repeats it after a failure.
@@ -207,7 +207,7 @@ func (r *Recorder) HandOver(successors []call.PartitionLeader) {
 
 // watchDelegates keeps the timer of a node without a listener running, because no election follows the failure of a
 // broker that it has named.
-func (r *Recorder) watchDelegates(catalog model.Catalog) {
+func (r *Recorder) watchDelegates(catalog call.Catalog) {
 	hasListener := func(b model.Broker) bool { return b.Address != "" }
 	if !model.IsBroker(catalog, r.host.Self()) && slices.ContainsFunc(model.BrokersOf(catalog), hasListener) {
 		r.due = r.host.Now().Add(watchInterval)
@@ -215,7 +215,7 @@ func (r *Recorder) watchDelegates(catalog model.Catalog) {
 	}
 }
 
-func (r *Recorder) responsiveBrokers(catalog model.Catalog) (nodes []model.NodeID) {
+func (r *Recorder) responsiveBrokers(catalog call.Catalog) (nodes []model.NodeID) {
 	for _, b := range model.BrokersOf(catalog) {
 		if b.Address != "" && r.host.Responds(b.Node) {
 			nodes = append(nodes, b.Node)
@@ -225,7 +225,7 @@ func (r *Recorder) responsiveBrokers(catalog model.Catalog) (nodes []model.NodeI
 }
 
 // isVisible reports whether Kafka clients can see a group as a partition.
-func isVisible(catalog model.Catalog, g *model.Group) bool {
+func isVisible(catalog call.Catalog, g *model.Group) bool {
 	if g.Kind != model.GroupPartition {
 		return false
 	}

@@ -21,7 +21,7 @@ type node struct {
 }
 
 type fakeCatalog struct {
-	model.Catalog
+	call.Catalog
 	version compat.Version
 	brokers []model.Broker
 	leader  model.NodeID
@@ -54,7 +54,7 @@ func (c *fakeCatalog) SubscriptionsOf(*model.Topic) []*model.Subscription {
 
 func (n *node) Now() model.Mono               { return n.now }
 func (n *node) Self() model.NodeID            { return "n1" }
-func (n *node) Catalog() model.Catalog        { return &n.fakeCatalog }
+func (n *node) Catalog() call.Catalog         { return &n.fakeCatalog }
 func (n *node) Leads(model.GroupID) bool      { return !n.isDeposed }
 func (n *node) Responds(id model.NodeID) bool { return id != n.down }
 

@@ -3,8 +3,9 @@ package loss
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +24,7 @@ func (a *Announcer) IsBehind(start model.Offset) bool { return a.announced < sta
 
 // Advance sends the calls that are due, and returns when to run it again. When those calls have ended, wake is
 // called to run it at once.
-func (a *Announcer) Advance(h host.Group, news call.AnnounceLogStart, wake func()) model.Mono {
+func (a *Announcer) Advance(h group.Host, news call.AnnounceLogStart, wake func()) model.Mono {
 	catalog := h.Catalog()
 	if !a.IsBehind(news.Start) || a.calls > 0 || catalog == nil {
 		return model.Never
@@ -49,7 +50,7 @@ func (a *Announcer) Advance(h host.Group, news call.AnnounceLogStart, wake func(
 		a.announced = news.Start
 	}
 	for _, i := range behind {
-		h.Call(model.FirstCoordinatorGroup+model.GroupID(i), new(news), func(_ call.Response, err *model.Error) {
+		h.AskThen(model.FirstCoordinatorGroup+model.GroupID(i), new(news), func(_ call.Response, err *model.Error) {
 			if err == nil {
 				a.confirmed[i] = news.Start
 			} else {

@@ -1,6 +1,9 @@
 package loss
 
-import "github.com/tapedeck/tapedeck/core/model"
+import (
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
 
 // Overcounts tells which subscriptions' counts are only upper bounds. It caches what it finds of each topic, which can
 // have thousands of subscriptions that are all asked about in turn. Its zero value is ready.
@@ -10,7 +13,7 @@ type Overcounts struct {
 }
 
 // Includes reports whether a subscription's unacknowledged offsets can include some that have no message for it.
-func (o *Overcounts) Includes(catalog model.Catalog, s *model.Subscription) bool {
+func (o *Overcounts) Includes(catalog call.Catalog, s *model.Subscription) bool {
 	topic, exists := catalog.TopicByID(s.Topic)
 	if !exists || s.Settings.Filter != "" || topic.Cleanup.Compacts() {
 		return true
@@ -23,15 +26,15 @@ func (o *Overcounts) Includes(catalog model.Catalog, s *model.Subscription) bool
 	return others > 0
 }
 
-func (o *Overcounts) countWithDeadLetters(catalog model.Catalog, topic *model.Topic) int {
-	if version := model.DefinitionsVersion(catalog); o.withDeadLetters == nil || version != o.version {
+func (o *Overcounts) countWithDeadLetters(catalog call.Catalog, topic *model.Topic) int {
+	if version := catalog.DefinitionsVersion(); o.withDeadLetters == nil || version != o.version {
 		*o = Overcounts{version: version, withDeadLetters: map[model.TopicID]int{}}
 	}
 	count, isKnown := o.withDeadLetters[topic.ID]
 	if isKnown {
 		return count
 	}
-	for _, s := range model.SubscriptionsOf(catalog, topic) {
+	for _, s := range catalog.SubscriptionsOf(topic) {
 		if s.Settings.DeadLetterTopic != "" {
 			count++
 		}

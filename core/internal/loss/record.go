@@ -50,7 +50,7 @@ type Event struct {
 }
 
 // Warning returns the event's line in the log.
-func (e *Event) Warning(catalog model.Catalog) string {
+func (e *Event) Warning(catalog call.Catalog) string {
 	topic, bound := "a deleted topic", ""
 	if t, exists := catalog.TopicByID(e.Topic); exists {
 		topic = t.Name

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -37,7 +38,7 @@ const (
 )
 
 // Resolve returns the group of a partition that existed in the catalog version since.
-func Resolve(c model.Catalog, id model.TopicID, p model.Partition, since uint64) (model.GroupID, TargetStatus) {
+func Resolve(c call.Catalog, id model.TopicID, p model.Partition, since uint64) (model.GroupID, TargetStatus) {
 	if t, ok := c.TopicByID(id); ok && int(p) < len(t.Partitions) {
 		return t.Partitions[p], TargetFound
 	}
@@ -74,7 +75,7 @@ func NewSender(now model.Mono, source model.GroupID, s *State, wake func()) *Sen
 
 // Advance sends the batches that can be sent. It reports whether all are finished, and otherwise
 // when to call it again at the latest.
-func (s *Sender) Advance(h host.Group) (done bool, next model.Mono) {
+func (s *Sender) Advance(h group.Host) (done bool, next model.Mono) {
 	if h.Now() < s.retryAt {
 		return false, s.retryAt
 	}
@@ -95,7 +96,7 @@ func (s *Sender) Advance(h host.Group) (done bool, next model.Mono) {
 	return len(busy) == 0, model.Never
 }
 
-func (s *Sender) send(h host.Group, i int) {
+func (s *Sender) send(h group.Host, i int) {
 	out := &s.state.Batches[i]
 	target, status := Resolve(h.Catalog(), out.Topic, out.Partition, s.state.Catalog)
 	switch status {
@@ -114,7 +115,7 @@ func (s *Sender) send(h host.Group, i int) {
 	laterBatches := len(s.progress) - 1 - i
 	epoch := s.state.Epoch - model.Epoch(laterBatches)
 	req := &call.Append{Batch: batch.View(out.Batch).WithProducer(s.producer, epoch), Start: true}
-	h.Call(target, req, func(_ call.Response, err *model.Error) {
+	h.AskThen(target, req, func(_ call.Response, err *model.Error) {
 		// FENCED means that the target has a later batch, which was sent only after this one was stored.
 		stored := err == nil || err.Reason == model.ReasonFenced
 		if stored {

@@ -4,27 +4,28 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // heldAppends is a host whose appends wait for the test's response. Partition N is group N.
 type heldAppends struct {
-	host.Group
+	group.Host
 	now     model.Mono
 	respond [2]func(call.Response, *model.Error)
 }
 
-func (h *heldAppends) Now() model.Mono        { return h.now }
-func (h *heldAppends) Catalog() model.Catalog { return twoPartitions{} }
+func (h *heldAppends) Now() model.Mono       { return h.now }
+func (h *heldAppends) Catalog() call.Catalog { return twoPartitions{} }
 
-func (h *heldAppends) Call(g model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+func (h *heldAppends) AskThen(g model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
 	h.respond[g] = then
 }
 
-type twoPartitions struct{ model.Catalog }
+type twoPartitions struct{ call.Catalog }
 
 func (twoPartitions) TopicByID(model.TopicID) (*model.Topic, bool) {
 	return &model.Topic{Partitions: []model.GroupID{0, 1}}, true

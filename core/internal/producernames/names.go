@@ -15,7 +15,7 @@ const maxRenewals = 64
 
 // Host is a gateway, acting for one request.
 type Host interface {
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	Reply(result call.ClientResult, err *model.Error)
 	// OpenName opens a name for the request's caller. An error is the request's reply.
 	OpenName(name string, then func(*call.OpenProducerCallResult))
@@ -51,17 +51,12 @@ func (s *Service) OpenAnonymous(h Host, c *call.OpenProducerCall) {
 	})
 }
 
-type renewingCatalog interface {
-	ProducerToRenew(id model.ProducerID) (model.ProducerID, bool)
-}
-
 // Due returns the named producer that a publish with the given ID should renew, if any.
-func (s *Service) Due(c model.Catalog, producer model.ProducerID) (model.ProducerID, bool) {
-	catalog, ok := c.(renewingCatalog)
-	if !ok || producer == 0 {
+func (s *Service) Due(c call.Catalog, producer model.ProducerID) (model.ProducerID, bool) {
+	if c == nil || producer == 0 {
 		return 0, false
 	}
-	id, isDue := catalog.ProducerToRenew(producer)
+	id, isDue := c.ProducerToRenew(producer)
 	if !isDue || s.renewing[id] || len(s.renewing) >= maxRenewals {
 		return 0, false
 	}

@@ -18,7 +18,7 @@ type fakeHost struct {
 }
 
 type catalog struct {
-	model.Catalog
+	call.Catalog
 	version compat.Version
 }
 
@@ -26,7 +26,7 @@ func (c catalog) ClusterVersion() compat.Version { return c.version }
 
 func (c catalog) ProducerToRenew(id model.ProducerID) (model.ProducerID, bool) { return id, true }
 
-func (h *fakeHost) Catalog() model.Catalog                         { return h.catalog }
+func (h *fakeHost) Catalog() call.Catalog                          { return h.catalog }
 func (h *fakeHost) Reply(result call.ClientResult, _ *model.Error) { h.result = result }
 func (h *fakeHost) RequireFeature(_ compat.Feature, then func())   { then() }
 func (h *fakeHost) SendDetached(_ call.Request, done func())       { h.sent = append(h.sent, done) }

@@ -60,7 +60,7 @@ type Host interface {
 	Now() model.Mono
 	Self() model.NodeID
 	Rand() uint64
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// Replicates reports whether a node has a voting replica of a group.
 	Replicates(n model.NodeID, g model.GroupID) bool
 	// Holds reports whether a local replica can answer a read as fully as the leader.

@@ -25,7 +25,7 @@ const (
 // rig is the node n1, in virtual time. By default its coordinator grants each partition from the last
 // delivery on and allows every delivery, and n2 leads all groups and has their only replicas.
 type rig struct {
-	model.Catalog
+	call.Catalog
 	t       *testing.T
 	service Service
 	version compat.Version
@@ -260,7 +260,7 @@ func (q *request) expect(want string) {
 func (q *request) Now() model.Mono                                 { return q.r.now }
 func (q *request) Self() model.NodeID                              { return "n1" }
 func (q *request) Rand() uint64                                    { return q.r.rand }
-func (q *request) Catalog() model.Catalog                          { return q.r }
+func (q *request) Catalog() call.Catalog                           { return q.r }
 func (q *request) Replicates(n model.NodeID, _ model.GroupID) bool { return n == "n2" }
 func (q *request) Holds(model.GroupID, *call.Read) bool            { return false }
 func (q *request) Leader(model.GroupID) (model.NodeID, bool)       { return "n2", true }

@@ -27,7 +27,7 @@ type cluster struct {
 	group.Host
 	t          rapid.TB
 	machine    *meta.Machine
-	cat        model.Catalog
+	cat        call.Catalog
 	reconciler *reconcile.Reconciler
 	now        model.Mono
 	proposal   []byte

@@ -46,7 +46,7 @@ func (r *Reconciler) repairAt(n *model.Node) model.Mono {
 }
 
 // Observe sets the time and catalog for the calls that follow.
-func (r *Reconciler) Observe(now model.Mono, cat model.Catalog) {
+func (r *Reconciler) Observe(now model.Mono, cat call.Catalog) {
 	r.now, r.cat, r.suspended = now, cat, suspension(cat.Nodes())
 	for _, n := range cat.Nodes() {
 		o := r.nodes[n.ID]

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -25,7 +27,7 @@ func (g *group) keepsSpread(from, to *node) bool { return g.inRack(to, from) <= 
 
 // RackRisk reports whether the partitions of a topic and its hidden topics, the coordinators and the metadata all
 // keep a quorum of reachable voters when any one rack is lost. If not, risk says why, unless no node has a rack.
-func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
+func RackRisk(cat call.Catalog, t *model.Topic) (survives bool, risk string) {
 	if !slices.ContainsFunc(cat.Nodes(), func(n *model.Node) bool { return n.Rack != "" }) {
 		return false, ""
 	}
@@ -50,7 +52,7 @@ func RackRisk(cat model.Catalog, t *model.Topic) (survives bool, risk string) {
 }
 
 // groupsNeededBy returns the groups of the metadata, the coordinators, a topic and its hidden topics, by ID.
-func groupsNeededBy(cat model.Catalog, t *model.Topic) (groups []*model.Group) {
+func groupsNeededBy(cat call.Catalog, t *model.Topic) (groups []*model.Group) {
 	ids := slices.Clone(t.Partitions)
 	for _, name := range []string{model.StagingName(t.Name), model.ChunkTopicName(t.Name)} {
 		if hidden, ok := cat.Topic(name); ok {

@@ -22,21 +22,12 @@ const (
 	reportLifetime = 3 * ReportInterval
 )
 
-// Settings is the reconciler's replicated state, apart from that in nodes and groups.
-type Settings struct {
-	Round  uint64 // Reconcile commands applied so far
-	Paused bool
-}
-
-// Active reports whether the reconciler has replaced version 1 placement.
-func (s Settings) Active() bool { return s.Round > 0 }
-
-// SettingsOf returns the settings in a catalog, or zero if it has none.
-func SettingsOf(c model.Catalog) Settings {
-	if s, ok := c.(interface{ Reconciler() Settings }); ok {
-		return s.Reconciler()
+// SettingsOf returns the settings of a catalog, which may be nil.
+func SettingsOf(c call.Catalog) model.Reconciler {
+	if c == nil {
+		return model.Reconciler{}
 	}
-	return Settings{}
+	return c.Reconciler()
 }
 
 // Reconciler holds one node's unreplicated observations.
@@ -47,7 +38,7 @@ type Reconciler struct {
 	repairAfter time.Duration
 	info, warn  func(format string, args ...any)
 
-	cat       model.Catalog
+	cat       call.Catalog
 	now       model.Mono
 	nodes     map[model.NodeID]*observation
 	suspended string
@@ -84,7 +75,7 @@ func (r *Reconciler) Report(now model.Mono, report *call.NodeReport) {
 
 // forgetDeletedGroups visits the sizes only when at least half of them are obsolete.
 func (r *Reconciler) forgetDeletedGroups() {
-	if len(r.sizes) < 2*model.GroupCount(r.cat) {
+	if len(r.sizes) < 2*r.cat.GroupCount() {
 		return
 	}
 	maps.DeleteFunc(r.sizes, func(id model.GroupID, _ uint64) bool {
@@ -109,7 +100,7 @@ func (r *Reconciler) Next(probe Probe) *call.Reconcile {
 		cmd.Finished = append(cmd.Finished, call.ReportChange{Group: g, Change: r.finished[g]})
 	}
 	clear(r.finished)
-	if version := model.DefinitionsVersion(r.cat); version != r.version || r.now >= r.planAt {
+	if version := r.cat.DefinitionsVersion(); version != r.version || r.now >= r.planAt {
 		p := r.plan()
 		r.version, r.planAt = version, r.now.Add(ReportInterval*time.Duration(1+len(p.groups)/1000))
 		cmd.Moves, cmd.Cancels = p.starts, p.cancels
@@ -192,7 +183,7 @@ func (p *plan) status() call.RebalanceStatus {
 	return s
 }
 
-func groupName(cat model.Catalog, id model.GroupID) string {
+func groupName(cat call.Catalog, id model.GroupID) string {
 	if id == model.MetaGroup {
 		return "metadata"
 	}

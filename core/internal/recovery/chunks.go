@@ -38,7 +38,7 @@ func describeCompaction(r Replica, own *call.ReplicaCopy) (c call.CompactedLog) 
 }
 
 // lostChunks returns the compacted messages that the choices may lose.
-func lostChunks(catalog model.Catalog, candidates map[model.GroupID][]candidate, choices []choice) []call.DamagedRange {
+func lostChunks(catalog call.Catalog, candidates map[model.GroupID][]candidate, choices []choice) []call.DamagedRange {
 	chosen := make(map[model.GroupID]*choice, len(choices))
 	for i := range choices {
 		chosen[choices[i].loss.Group] = &choices[i]

@@ -59,11 +59,8 @@ func (o *operation) repeatDelegation() *model.Error {
 
 func (o *operation) takeDelegated(id uint64, resp call.Response, err *model.Error) {
 	plan, isPlan := resp.(*call.RecoveryPlan)
-	switch {
-	case id < o.delegation.firstID:
-	case err != nil && err.Code == model.Unimplemented:
-		o.finish(nil, runsOlderRelease(o.delegation.to))
-	case err != nil || isPlan:
+	isCurrent := id >= o.delegation.firstID
+	if isCurrent && (err != nil || isPlan) {
 		o.finish(plan, err)
 	}
 }

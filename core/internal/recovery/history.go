@@ -12,19 +12,21 @@ import (
 // history is a replica's state with its log applied. It is the host of that copy of the machine, and keeps
 // the batches for later.
 type history struct {
-	group.Host
+	group.Offline
 	replica Replica
-	machine group.Machine
-	batches [][]byte
+	machine Machine
 
 	lastIndex     uint64 // of the replica's log or the backup, whichever is higher
 	backupIsNewer bool   // it has committed changes that the machine lacks
 }
 
-func (*history) Leading() bool            { return false }
-func (*history) SegmentRoll(model.Offset) {}
-func (*history) SegmentDrop(model.Offset) {}
-func (h *history) SegmentAppend(b []byte) { h.batches = append(h.batches, b) }
+// The new history goes on by the node's clock and catalog.
+
+func (h *history) Now() model.Mono       { return h.replica.Host().Now() }
+func (h *history) Wall() model.Wall      { return h.replica.Host().Wall() }
+func (h *history) WallTrusted() bool     { return h.replica.Host().WallTrusted() }
+func (h *history) WallShared() bool      { return h.replica.Host().WallShared() }
+func (h *history) Catalog() call.Catalog { return h.replica.Host().Catalog() }
 
 // replay includes the entries that are not known to be committed, because a leader acknowledges an entry before its
 // followers learn that. It leaves them out if the backup shows that a later leader has replaced them.
@@ -61,7 +63,7 @@ func replay(r Replica, saved *manifest) (*history, error) {
 }
 
 func committedState(r Replica) (*history, error) {
-	h := &history{Host: r.Host(), replica: r, machine: r.NewMachine()}
+	h := &history{replica: r, machine: r.NewMachine()}
 	return h, h.machine.Restore(r.Raft().Machine().Snapshot())
 }
 
@@ -72,7 +74,7 @@ func (h *history) apply(entries []group.Entry) {
 }
 
 func (h *history) backupState() []byte {
-	return h.machine.(interface{ BackupState() []byte }).BackupState()
+	return h.machine.BackupState()
 }
 
 // agreesWithTail reports whether a partition's batches that are not known to be committed can follow its backup.
@@ -92,5 +94,5 @@ func (h *history) index() uint64 { return h.lastIndex + lostIndexes }
 
 func (h *history) install(term uint64, learners []model.ReplicaID) {
 	snapshot := h.replica.Raft().ForcedSnapshot(h.index(), term, h.machine.Snapshot(), learners)
-	h.replica.Install(snapshot, h.machine, h.batches)
+	h.replica.Install(snapshot, h.machine, h.Batches)
 }

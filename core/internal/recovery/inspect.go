@@ -39,7 +39,7 @@ func (s *Service) Inspect(req *call.InspectNode) (*call.NodeInspection, *model.E
 
 // verifySharedGroups verifies the replicas for which a recovery may delete another survivor's. It returns how many are
 // not done.
-func (s *Service) verifySharedGroups(catalog model.Catalog) (left int) {
+func (s *Service) verifySharedGroups(catalog call.Catalog) (left int) {
 	h := s.host
 	// A node that was away while its replicas were replaced still has them.
 	mayHaveUnlisted := slices.ContainsFunc(catalog.Nodes(), func(n *model.Node) bool {

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -14,7 +13,7 @@ type metadataCopy struct {
 	source   candidate // the node's replica
 	manifest *manifest
 	// catalogs has the newest one first, and then the node's own if that is older.
-	catalogs []model.Catalog
+	catalogs []call.Catalog
 	// storeProblem is why the backup is left out, or nil.
 	storeProblem error
 }
@@ -27,7 +26,7 @@ func newMetadataCopy(r Replica, saved *manifest, storeProblem error) (*metadataC
 	m := &metadataCopy{history: h, manifest: saved, storeProblem: storeProblem}
 	m.source.ReplicaCopy = new(describe(r))
 	own := m.machine().Catalog()
-	m.catalogs = []model.Catalog{own}
+	m.catalogs = []call.Catalog{own}
 	if saved.data == nil || !h.backupIsNewer {
 		return m, nil
 	}
@@ -36,7 +35,7 @@ func newMetadataCopy(r Replica, saved *manifest, storeProblem error) (*metadataC
 		return nil, err
 	}
 	if backup.Version() > own.Version() {
-		m.catalogs = []model.Catalog{backup, own}
+		m.catalogs = []call.Catalog{backup, own}
 	}
 	return m, nil
 }
@@ -96,7 +95,7 @@ func (m *metadataCopy) recover(survivors []candidate, lostDisks []model.DiskID, 
 }
 
 // countMetadataLosses relies on their place: they sort first, and the newest last.
-func countMetadataLosses(c model.Catalog) (count int) {
+func countMetadataLosses(c call.Catalog) (count int) {
 	for _, loss := range StateOf(c).Losses {
 		if loss.Group == model.MetaGroup {
 			count++
@@ -108,7 +107,7 @@ func countMetadataLosses(c model.Catalog) (count int) {
 // install makes this node the only voter of the recovered metadata, and returns the new term.
 func (m *metadataCopy) install(s *Service, survivors []candidate) (uint64, *model.Error) {
 	// The backup can be from after an upgrade that this node has missed.
-	if version := compat.Recorded(m.machine().Catalog()); !s.host.UseVersion(version) {
+	if version := m.machine().Catalog().ClusterVersion(); !s.host.UseVersion(version) {
 		return 0, refused("the backup has cluster version %d; install a release that supports it", version)
 	}
 	var learners []model.ReplicaID

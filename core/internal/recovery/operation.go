@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -148,11 +147,11 @@ func (o *operation) startSurvey(mapVersion uint64) {
 	s.pollNow()
 }
 
-func (o *operation) catalogs() []model.Catalog {
+func (o *operation) catalogs() []call.Catalog {
 	if o.metadata != nil {
 		return o.metadata.catalogs
 	}
-	return []model.Catalog{o.service.host.Catalog()}
+	return []call.Catalog{o.service.host.Catalog()}
 }
 
 // judgeSurvey passes the request on if another node has newer metadata, and otherwise chooses the survivors.
@@ -245,7 +244,7 @@ func (o *operation) plan() (*call.RecoveryStatus, *model.Error) {
 			return nil, refused("cannot recover the metadata: %v", err)
 		}
 		plan.Planned = losses
-		plan.AccessSuspended = auth.PolicyOf(m.machine().Catalog()).Suspended
+		plan.AccessSuspended = call.PolicyOf(m.machine().Catalog()).Suspended
 	}
 	for _, c := range o.scan.choices {
 		plan.Planned = append(plan.Planned, c.loss)

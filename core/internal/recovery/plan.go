@@ -21,7 +21,7 @@ type choice struct {
 
 // planner decides which groups need a recovery. Its survey must be complete.
 type planner struct {
-	catalog    model.Catalog
+	catalog    call.Catalog
 	survey     *survey
 	candidates map[model.GroupID][]candidate
 	isLost     func(model.DiskID) bool
@@ -143,7 +143,7 @@ func hasQuorum(found []candidate) bool {
 
 // nextTerm returns the first term of a new history. It is above those of earlier recoveries, even if the replicas have
 // missed them.
-func nextTerm(catalog model.Catalog, found []candidate) uint64 {
+func nextTerm(catalog call.Catalog, found []candidate) uint64 {
 	highest := StateOf(catalog).Round * lostTerms
 	for _, r := range found {
 		highest = max(highest, r.Term)
@@ -191,7 +191,7 @@ func (p *planner) chooseSurvivor(g *model.Group, listed []candidate) (choice, *m
 	return c, nil
 }
 
-func nameOf(c model.Catalog, g *model.Group) string {
+func nameOf(c call.Catalog, g *model.Group) string {
 	if t, ok := c.TopicByID(g.Topic); ok {
 		return fmt.Sprintf("%s/%d", t.Name, g.Partition)
 	}

@@ -13,7 +13,7 @@ const testGroup = model.FirstPartitionGroup
 
 // oneGroup is a catalog with one partition. Replica i of it is on node i, whose data directory is i.
 type oneGroup struct {
-	model.Catalog
+	call.Catalog
 	group model.Group
 }
 

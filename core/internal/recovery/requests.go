@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -121,7 +120,7 @@ func (s *Service) lastShown(other *call.RecoveryPlan) *call.RecoveryPlan {
 // recorded returns the status without a plan.
 func (s *Service) recorded() *call.RecoveryStatus {
 	catalog := s.host.Catalog()
-	status := &call.RecoveryStatus{AccessSuspended: auth.PolicyOf(catalog).Suspended}
+	status := &call.RecoveryStatus{AccessSuspended: call.PolicyOf(catalog).Suspended}
 	for _, loss := range StateOf(catalog).Losses {
 		loss.Pending = isPending(catalog, &loss)
 		status.Recorded = append(status.Recorded, loss)

@@ -38,7 +38,7 @@ type Host interface {
 	Self() model.NodeID
 	Disk() model.DiskID
 	// Catalog is nil until the node has joined a cluster.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// NextGroup is the ID that the catalog's next partition gets.
 	NextGroup() model.GroupID
 	// Contact returns the evidence that a node runs, which may be this one. Its Disk is set if it was heard within
@@ -74,7 +74,7 @@ type Replica interface {
 	// Host is the host of its machine.
 	Host() group.Host
 	// NewMachine returns another machine of its group, in the initial state.
-	NewMachine() group.Machine
+	NewMachine() Machine
 	// Files describes how a partition's segment files differ from its state, after an unfinished copy. If they do not
 	// reach down to its end, emptiedAt is their start. Otherwise copying means that they reach beyond it.
 	Files() (emptiedAt model.Offset, copying bool)
@@ -82,6 +82,13 @@ type Replica interface {
 	Busy() bool
 	// Install stores the batches that a snapshot adds to a partition, and then installs it. state is its content.
 	Install(snapshot *pb.Message, state group.Machine, batches [][]byte)
+}
+
+// Machine is the state machine of a group.
+type Machine interface {
+	group.Machine
+	// BackupState encodes what the object store keeps of the group.
+	BackupState() []byte
 }
 
 // Service is one node's part in recoveries.
@@ -110,12 +117,12 @@ func New(h Host) *Service {
 	}
 }
 
-// StateOf returns a catalog's record of recoveries, or zero if it has none.
-func StateOf(c model.Catalog) call.RecoveryState {
-	if s, ok := c.(interface{ Recovery() call.RecoveryState }); ok {
-		return s.Recovery()
+// StateOf returns a catalog's record of recoveries. The catalog may be nil.
+func StateOf(c call.Catalog) call.RecoveryState {
+	if c == nil {
+		return call.RecoveryState{}
 	}
-	return call.RecoveryState{}
+	return c.Recovery()
 }
 
 // IsBetween reports whether a recovery of the metadata lies between two versions of the catalog.
@@ -183,7 +190,7 @@ func (s *Service) warnOfWait(text string) {
 }
 
 // isPending reports whether a loss's group has not finished its recovery.
-func isPending(c model.Catalog, loss *call.Loss) bool {
+func isPending(c call.Catalog, loss *call.Loss) bool {
 	g, exists := c.Group(loss.Group)
 	return exists && g.Change.ID == loss.Change
 }

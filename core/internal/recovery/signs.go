@@ -30,7 +30,7 @@ func (v *survey) evidenceOf(name model.NodeID) []evidence {
 }
 
 // lostDisksOf returns the data directories of a named node that are gone. It fails unless there are any.
-func (v *survey) lostDisksOf(name model.NodeID, catalogs []model.Catalog) ([]model.DiskID, *model.Error) {
+func (v *survey) lostDisksOf(name model.NodeID, catalogs []call.Catalog) ([]model.DiskID, *model.Error) {
 	var heard, signs []evidence
 	for _, e := range v.evidenceOf(name) {
 		if e.Disk != 0 {
@@ -70,7 +70,7 @@ func respondsWithSign(witness model.NodeID, c call.Contact) *model.Error {
 }
 
 // disksOf returns the data directories that catalogs list for a node or its replicas.
-func disksOf(name model.NodeID, catalogs []model.Catalog) (disks []model.DiskID) {
+func disksOf(name model.NodeID, catalogs []call.Catalog) (disks []model.DiskID) {
 	add := func(node model.NodeID, disk model.DiskID) {
 		if node == name && !slices.Contains(disks, disk) {
 			disks = append(disks, disk)

@@ -3,7 +3,6 @@ package resolve
 import (
 	"testing"
 
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,7 +15,7 @@ type oneTopic struct {
 
 func (c oneTopic) Topic(name string) (*model.Topic, bool) { return c.topic, name == c.topic.Name }
 func (c oneTopic) Topics() []*model.Topic                 { return []*model.Topic{c.topic} }
-func (c oneTopic) Tiering() tier.Settings                 { return tier.Settings{Restoring: c.restoring} }
+func (c oneTopic) Tiering() model.Tiering                 { return model.Tiering{Restoring: c.restoring} }
 
 func TestTopic(t *testing.T) {
 	orders := &model.Topic{ID: 1, Name: "orders"}

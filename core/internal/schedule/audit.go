@@ -1,8 +1,8 @@
 package schedule
 
 import (
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -48,7 +48,7 @@ func (r *Releaser) require(invariant string, holds bool) {
 }
 
 // checkRelease checks the last message of a release. The others sort before it.
-func (r *Releaser) checkRelease(h host.Group, last key) {
+func (r *Releaser) checkRelease(h group.Host, last key) {
 	now, known := h.ClusterTime()
 	r.require("a scheduled message is released only when it is due", known && last.due <= now)
 	for i := range r.chunks {

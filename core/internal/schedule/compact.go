@@ -3,9 +3,10 @@ package schedule
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -38,7 +39,7 @@ func (r *Releaser) closedChunks() []chunk {
 }
 
 // surveyDue reports whether to start a survey. It checks at most once per pollEvery, and a call uses up that check.
-func (r *Releaser) surveyDue(h host.Group) bool {
+func (r *Releaser) surveyDue(h group.Host) bool {
 	if r.trimTo != 0 || r.mayHaveLost() || r.avoidsStore(h.Now()) || h.Now() < r.surveyAt {
 		return false
 	}
@@ -73,7 +74,7 @@ func (r *Releaser) planCompaction() {
 }
 
 // readCopies reads the next records that a compaction must keep.
-func (r *Releaser) readCopies(h host.Group) {
+func (r *Releaser) readCopies(h group.Host) {
 	if r.copies != nil || r.copiedTo >= r.trimTo {
 		return
 	}
@@ -129,7 +130,7 @@ func (r *Releaser) nextTrim() model.Offset {
 	return r.trimTo
 }
 
-func (r *Releaser) sendCopies(h host.Group) {
+func (r *Releaser) sendCopies(h group.Host) {
 	if r.copies == nil {
 		return
 	}
@@ -141,7 +142,7 @@ func (r *Releaser) sendCopies(h host.Group) {
 }
 
 // compact trims the log once the copies can take the place of their originals.
-func (r *Releaser) compact(h host.Group) {
+func (r *Releaser) compact(h group.Host) {
 	if r.trimTo == 0 {
 		return
 	}

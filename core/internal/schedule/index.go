@@ -6,8 +6,9 @@ import (
 	"sort"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -71,7 +72,7 @@ func (r *Releaser) dropTrimmed() {
 }
 
 // read starts the next read. New records, a pass and a compaction take turns.
-func (r *Releaser) read(h host.Group, now model.Wall) {
+func (r *Releaser) read(h group.Host, now model.Wall) {
 	if r.reading || r.readSlot.Waiting() || h.Now() < r.readAt {
 		return
 	}
@@ -107,14 +108,14 @@ func (r *Releaser) read(h host.Group, now model.Wall) {
 // fetch reads records from the start of [from, to), which are both boundaries of batches.
 // It calls then with the records of [from, next), or with none if that is a gap. It does not call it
 // if the read fails otherwise or has to wait for a slot.
-func (r *Releaser) fetch(h host.Group, from, to model.Offset, then func(records []Record, next model.Offset)) {
+func (r *Releaser) fetch(h group.Host, from, to model.Offset, then func(records []Record, next model.Offset)) {
 	if !r.readSlot.Take(1) {
 		return
 	}
 	r.reading = true
 	r.readSince = h.Now()
 	req := &call.Read{Offset: from, MaxBytes: uint32(r.readBytes()), MaxMessages: uint32(min(to-from, 1<<20))}
-	h.Call(r.group, req, func(resp call.Response, failure *model.Error) {
+	h.AskThen(r.group, req, func(resp call.Response, failure *model.Error) {
 		if r.stopped {
 			return
 		}
@@ -211,7 +212,7 @@ func (r *Releaser) load(c *chunk, records []Record, limit key) {
 }
 
 // startPass starts a pass if the window needs one and has room to make it worthwhile, or if a count is due.
-func (r *Releaser) startPass(h host.Group, now model.Wall) {
+func (r *Releaser) startPass(h group.Host, now model.Wall) {
 	if r.pass != nil || r.cutoff == math.MinInt64 { // the first indexing loads the window too
 		return
 	}
@@ -242,7 +243,7 @@ func (r *Releaser) insideChunk() bool {
 }
 
 // readPass continues the pass, if there is one.
-func (r *Releaser) readPass(h host.Group) {
+func (r *Releaser) readPass(h group.Host) {
 	p := r.pass
 	if p == nil {
 		return

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -65,7 +66,7 @@ func (r *Releaser) gapsChanged() {
 func (r *Releaser) mayHaveLost() bool { return r.searchDue || len(r.Lost()) > 0 }
 
 // startSearch starts a search pass if one is due, and reports whether it did.
-func (r *Releaser) startSearch(h host.Group, now model.Wall) bool {
+func (r *Releaser) startSearch(h group.Host, now model.Wall) bool {
 	if !r.searchDue || r.avoidsStore(h.Now()) || h.Now() < r.searchAt {
 		return false
 	}
@@ -117,7 +118,7 @@ func (r *Releaser) Lost() []model.Offset {
 }
 
 // retryGap reads from a gap while messages are lost. If that succeeds, a search loads them.
-func (r *Releaser) retryGap(h host.Group) {
+func (r *Releaser) retryGap(h group.Host) {
 	if r.reading || len(r.Lost()) == 0 || h.Now() < r.retryAt {
 		return
 	}

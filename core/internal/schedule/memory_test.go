@@ -6,15 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
-	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -28,7 +28,7 @@ var errRefused = model.Errorf(model.Unavailable, "refused")
 
 // node leads the staging logs of several topics. A read or transfer takes one step of 10 ms.
 type node struct {
-	host.Group
+	group.Host
 	t      rapid.TB
 	now    model.Mono
 	limits nodelimit.Scheduling
@@ -81,9 +81,9 @@ func newNode(t rapid.TB, topics int, l Limits) *node {
 
 func (n *node) Now() model.Mono                 { return n.now }
 func (n *node) ClusterTime() (model.Wall, bool) { return model.Wall(n.now), !n.timeUnknown }
-func (n *node) Catalog() model.Catalog          { return n.catalog }
+func (n *node) Catalog() call.Catalog           { return n.catalog }
 
-func (n *node) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+func (n *node) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	read := req.(*call.Read)
 	n.reads++
 	n.mostReads = max(n.mostReads, n.reads)
@@ -146,12 +146,12 @@ func (n *node) check() {
 }
 
 type anyTopic struct {
-	model.Catalog
-	tiering    tier.Settings
+	call.Catalog
+	tiering    model.Tiering
 	partitions int // 0: one
 }
 
-func (c anyTopic) Tiering() tier.Settings { return c.tiering }
+func (c anyTopic) Tiering() model.Tiering { return c.tiering }
 
 func (anyTopic) Version() uint64 { return 1 }
 

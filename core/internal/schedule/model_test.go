@@ -118,7 +118,7 @@ func (w *world) nextFault() fault {
 	return f
 }
 
-func (w *world) Call(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+func (w *world) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	f := w.nextFault()
 	read := *req.(*call.Read)
 	if f == short {
@@ -135,7 +135,7 @@ func (w *world) Call(g model.GroupID, req call.Request, then func(call.Response,
 		case read.Offset < w.logs[g].start:
 			then(nil, model.Reasoned(model.OutOfRange, model.ReasonOffsetTooOld, 0, "trimmed"))
 		default:
-			w.node.Call(g, &read, then)
+			w.node.AskThen(g, &read, then)
 			respond := w.events[0]
 			w.events = nil
 			respond()

@@ -2,7 +2,7 @@ package schedule
 
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/capacity"
@@ -92,7 +92,7 @@ func (r *Releaser) unindexedBytes() int64 {
 
 // recountDue stops counting the chunks whose messages have all finished, and reports whether a pass should
 // count those of which only some have. It checks at most once per pollEvery, and a call uses up that check.
-func (r *Releaser) recountDue(h host.Group) bool {
+func (r *Releaser) recountDue(h group.Host) bool {
 	if h.Now() < r.recountAt {
 		return false
 	}

@@ -5,10 +5,11 @@ import (
 	"math"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -113,7 +114,7 @@ func (r *Releaser) releasesPaused() bool {
 }
 
 // Advance does the work that is possible now, and returns when to call it again at the latest.
-func (r *Releaser) Advance(h host.Group) model.Mono {
+func (r *Releaser) Advance(h group.Host) model.Mono {
 	now, known := h.ClusterTime()
 	if !known {
 		// This node's clock alone could release messages early.
@@ -188,7 +189,7 @@ func (r *Releaser) next(now model.Mono, wall model.Wall) model.Mono {
 }
 
 // release starts a transfer of due messages, and reports whether there were any.
-func (r *Releaser) release(h host.Group) bool {
+func (r *Releaser) release(h group.Host) bool {
 	staging, ok := h.Catalog().TopicByID(r.topic)
 	if !ok || h.Now() < r.releaseAt {
 		return false
@@ -281,7 +282,7 @@ func (r *Releaser) dueWithin(limit int) (due []Record, bytes int, more bool) {
 	return records, bytes, false
 }
 
-func (r *Releaser) transfer(h host.Group, t *call.Transfer, succeeded func()) {
+func (r *Releaser) transfer(h group.Host, t *call.Transfer, succeeded func()) {
 	r.transferring = true
 	r.log.Transfer(t, func(err *model.Error) {
 		r.transferring, r.releasing = false, false

@@ -4,8 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/group"
+
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -13,20 +14,20 @@ import (
 
 // heldRead is a host whose read waits for the test's response.
 type heldRead struct {
-	host.Group
+	group.Host
 	now     model.Mono
 	respond func(call.Response, *model.Error)
 }
 
 func (h *heldRead) Now() model.Mono                 { return h.now }
 func (h *heldRead) ClusterTime() (model.Wall, bool) { return model.Wall(h.now), true }
-func (h *heldRead) Catalog() model.Catalog          { return noTopics{} }
+func (h *heldRead) Catalog() call.Catalog           { return noTopics{} }
 
-func (h *heldRead) Call(_ model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+func (h *heldRead) AskThen(_ model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
 	h.respond = then
 }
 
-type noTopics struct{ model.Catalog }
+type noTopics struct{ call.Catalog }
 
 func (noTopics) TopicByID(model.TopicID) (*model.Topic, bool) { return nil, false }
 

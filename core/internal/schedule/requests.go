@@ -22,9 +22,9 @@ const (
 // RequestHost is the gateway as one request sees it. The end of the request cancels the calls in progress.
 type RequestHost interface {
 	// Catalog returns the local catalog, which can be behind.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// WithFreshCatalog runs then with a catalog that has all changes committed so far. A failure ends the request.
-	WithFreshCatalog(then func(model.Catalog))
+	WithFreshCatalog(then func(call.Catalog))
 	// FindTopic runs then with a topic, after a refresh if the local catalog lacks it. A failure ends the request.
 	FindTopic(name string, then func(*model.Topic))
 	// Send calls a raft group's leader, with retries. The leader may hold the request for the wait.
@@ -43,7 +43,7 @@ func findStaging(h RequestHost, topic string, then func(*model.Topic)) {
 			return
 		}
 		// Another node may have just created it.
-		h.WithFreshCatalog(func(catalog model.Catalog) {
+		h.WithFreshCatalog(func(catalog call.Catalog) {
 			if _, err := resolve.Topic(catalog, topic, 0); err != nil {
 				h.Reply(nil, err)
 				return

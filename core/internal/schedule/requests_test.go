@@ -12,7 +12,7 @@ import (
 
 // stagingCatalog has every topic, except that the staging topic can be nil.
 type stagingCatalog struct {
-	model.Catalog
+	call.Catalog
 	staging *model.Topic
 }
 
@@ -39,10 +39,10 @@ func newFakeGateway(end model.Offset, open ...model.Offset) *fakeGateway {
 	return &fakeGateway{latest: stagingCatalog{staging: staging}, end: end, open: open}
 }
 
-func (g *fakeGateway) Catalog() model.Catalog                      { return g.local }
+func (g *fakeGateway) Catalog() call.Catalog                       { return g.local }
 func (g *fakeGateway) FindTopic(_ string, then func(*model.Topic)) { then(&model.Topic{}) }
 
-func (g *fakeGateway) WithFreshCatalog(then func(model.Catalog)) {
+func (g *fakeGateway) WithFreshCatalog(then func(call.Catalog)) {
 	g.local = g.latest
 	then(g.local)
 }

@@ -212,7 +212,7 @@ func (s *Service) Problem() error { return s.problem }
 
 // Check reads the cluster's marker if a health check is due. If the catalog does not say that the
 // marker exists, the metadata leader creates it.
-func (s *Service) Check(cluster uint64, settings Settings, leadsMetadata bool) {
+func (s *Service) Check(cluster uint64, settings model.Tiering, leadsMetadata bool) {
 	s.Cluster = cluster
 	age := s.Now().Sub(s.checkedAt)
 	if s.checking && age >= checkTimeout {

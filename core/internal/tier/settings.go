@@ -23,20 +23,8 @@ func LocalRetentionWarning(c model.Catalog, hasStore bool) string {
 	return ""
 }
 
-// Settings are the cluster's tiering state in the catalog.
-type Settings struct {
-	// FirstTopic is the first topic created with an object store; 0: the cluster never had one.
-	FirstTopic model.TopicID
-	// Marked is set once the marker was written. A store without it is then the wrong store.
-	Marked bool
-	// Restoring is set while topics are being restored and must not be used.
-	Restoring bool
-	// Owned are the clusters that this one was restored from and whose objects it may delete.
-	Owned []uint64
-}
-
-// Code implements wire.Coder.
-func (s *Settings) Code(c *wire.Codec) {
+// CodeSettings is the layout of the settings in a snapshot.
+func CodeSettings(c *wire.Codec, s *model.Tiering) {
 	wire.Uint(c, &s.FirstTopic)
 	c.Bool(&s.Marked)
 	c.Bool(&s.Restoring)
@@ -44,15 +32,13 @@ func (s *Settings) Code(c *wire.Codec) {
 }
 
 // SettingsOf returns the settings of a catalog, which may be nil.
-func SettingsOf(c model.Catalog) Settings {
-	if t, ok := c.(interface{ Tiering() Settings }); ok {
-		return t.Tiering()
+func SettingsOf(c model.Catalog) model.Tiering {
+	if c == nil {
+		return model.Tiering{}
 	}
-	return Settings{}
+	return c.Tiering()
 }
 
-// Enabled reports whether the cluster uses an object store.
-func (s Settings) Enabled() bool { return s.FirstTopic != 0 }
 
 // LocalRetention returns how long a topic's uploaded messages stay on disk; 0: until retention removes them.
 // A hidden topic follows its owner. The default is not stored in the topic, where it would conflict with
@@ -80,11 +66,3 @@ func ownLocalRetention(c model.Catalog, t *model.Topic) time.Duration {
 	return min(DefaultLocalRetention, t.Retention())
 }
 
-// CheckOpen returns an error while clients must not use the cluster's topics.
-func (s Settings) CheckOpen() *model.Error {
-	if !s.Restoring {
-		return nil
-	}
-	return model.Reasoned(model.Unavailable, model.ReasonRestoring, time.Second,
-		"the cluster is being restored from a backup; try again later")
-}

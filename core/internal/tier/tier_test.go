@@ -65,7 +65,7 @@ func (h *harness) start(cluster uint64) {
 				h.Done(id, result, err)
 			})
 		}})
-	h.Check(cluster, Settings{}, true)
+	h.Check(cluster, model.Tiering{}, true)
 	h.drain()
 }
 
@@ -213,7 +213,7 @@ func TestReadsAreRetriedRarelyDuringAnOutage(t *testing.T) {
 	if _, err := h.read(Query{From: AtOffset(5)}); err == nil || err.RetryAfter != laterWait {
 		t.Errorf("a single failure: %+v", err)
 	}
-	h.Check(h.Cluster, Settings{Marked: true}, false)
+	h.Check(h.Cluster, model.Tiering{Marked: true}, false)
 	h.drain()
 	if _, err := h.read(Query{From: AtOffset(5)}); err == nil || err.RetryAfter != outageRetryAfter {
 		t.Errorf("after a failed health check: %+v", err)
@@ -247,7 +247,7 @@ func TestOnlyLastingDamageIsDataLoss(t *testing.T) {
 func TestWrongStoreIsNotUsed(t *testing.T) {
 	h := newHarness(t, 1)
 	h.store, h.now = simstore.New(), h.now.Add(h.Interval)
-	h.Check(1, Settings{Marked: true}, true)
+	h.Check(1, model.Tiering{Marked: true}, true)
 	h.drain()
 	_, err := h.read(Query{From: AtOffset(0)})
 	if h.Ready() || err == nil || !err.Retryable() || !strings.Contains(err.Message, "--object-store") {

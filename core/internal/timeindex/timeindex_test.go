@@ -39,9 +39,9 @@ func newLog() *fakeLog {
 	return &fakeLog{catalog: grouptest.Catalog{Cluster: compat.V4}, largeBytes: math.MaxUint64}
 }
 
-func (f *fakeLog) Now() model.Mono        { return f.now }
-func (f *fakeLog) Catalog() model.Catalog { return &f.catalog }
-func (f *fakeLog) Ended() bool            { return f.ended }
+func (f *fakeLog) Now() model.Mono       { return f.now }
+func (f *fakeLog) Catalog() call.Catalog { return &f.catalog }
+func (f *fakeLog) Ended() bool           { return f.ended }
 
 func (f *fakeLog) Submit(j *work.Job) {
 	j.Run()

@@ -25,9 +25,9 @@ type Host interface {
 	Reply(result call.ClientResult, err *model.Error)
 
 	// Catalog returns the local catalog, which can be behind.
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// WithFreshCatalog runs then with a catalog that has all changes committed so far. A failure ends the request.
-	WithFreshCatalog(then func(model.Catalog))
+	WithFreshCatalog(then func(call.Catalog))
 	// WaitCatalog runs then when the local catalog has reached a version, or with an error after a timeout.
 	WaitCatalog(version uint64, then func(*model.Error))
 
@@ -49,7 +49,7 @@ type Host interface {
 // A node that does not respond within pingTimeout blocks it.
 func Serve(h Host, c *call.UpgradeCluster, pingTimeout time.Duration) {
 	pingNodes(h, h.Now(), pingTimeout, func(alive []model.NodeID) {
-		h.WithFreshCatalog(func(catalog model.Catalog) {
+		h.WithFreshCatalog(func(catalog call.Catalog) {
 			plan, err := makePlan(h, catalog, alive)
 			switch {
 			case err != nil:
@@ -82,8 +82,8 @@ func pingNodes(h Host, since model.Mono, timeout time.Duration, then func(alive 
 }
 
 // makePlan chooses the target version, or returns an error that names each blocking node.
-func makePlan(h Host, c model.Catalog, alive []model.NodeID) (*call.UpgradeClusterResult, *model.Error) {
-	plan := &call.UpgradeClusterResult{From: compat.Recorded(c), To: compat.Recorded(c)}
+func makePlan(h Host, c call.Catalog, alive []model.NodeID) (*call.UpgradeClusterResult, *model.Error) {
+	plan := &call.UpgradeClusterResult{From: c.ClusterVersion(), To: c.ClusterVersion()}
 	state := "no node was changed"
 	for _, n := range c.Nodes() {
 		supported, prepared := h.Versions(n)
@@ -114,7 +114,7 @@ func makePlan(h Host, c model.Catalog, alive []model.NodeID) (*call.UpgradeClust
 
 // awaitVersion responds when the local catalog has reached the target version.
 func awaitVersion(h Host, plan *call.UpgradeClusterResult) {
-	if compat.Recorded(h.Catalog()) >= plan.To {
+	if h.Catalog().ClusterVersion() >= plan.To {
 		h.Reply(plan, nil)
 		return
 	}

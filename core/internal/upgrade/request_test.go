@@ -13,7 +13,7 @@ import (
 const pingTimeout = time.Second
 
 type fakeCatalog struct {
-	model.Catalog
+	call.Catalog
 	active compat.Version
 }
 
@@ -39,14 +39,14 @@ func (h *fakeHost) serve(c *call.UpgradeCluster) {
 	Serve(h, c, pingTimeout)
 }
 
-func (h *fakeHost) Now() model.Mono                           { return h.now }
-func (h *fakeHost) Catalog() model.Catalog                    { return fakeCatalog{active: h.active} }
-func (h *fakeHost) WithFreshCatalog(then func(model.Catalog)) { then(h.Catalog()) }
-func (h *fakeHost) Ping(n model.NodeID, _ model.Mono) bool    { return n != h.silent }
-func (h *fakeHost) Up(model.NodeID) bool                      { return true }
-func (h *fakeHost) DiskLow(n model.NodeID) bool               { return n == h.lowDisk }
-func (h *fakeHost) DiskHangs() bool                           { return false }
-func (h *fakeHost) PrepareUpgrade(v compat.Version)           { h.prepared = v }
+func (h *fakeHost) Now() model.Mono                          { return h.now }
+func (h *fakeHost) Catalog() call.Catalog                    { return fakeCatalog{active: h.active} }
+func (h *fakeHost) WithFreshCatalog(then func(call.Catalog)) { then(h.Catalog()) }
+func (h *fakeHost) Ping(n model.NodeID, _ model.Mono) bool   { return n != h.silent }
+func (h *fakeHost) Up(model.NodeID) bool                     { return true }
+func (h *fakeHost) DiskLow(n model.NodeID) bool              { return n == h.lowDisk }
+func (h *fakeHost) DiskHangs() bool                          { return false }
+func (h *fakeHost) PrepareUpgrade(v compat.Version)          { h.prepared = v }
 
 func (h *fakeHost) After(d time.Duration, f func()) {
 	h.now = h.now.Add(d)

@@ -23,7 +23,7 @@ var leaderNames = []model.NodeID{"a", "b", "c"}
 
 // cluster is a watching node without replicas, and three nodes that replicate everything, in virtual time.
 type cluster struct {
-	model.Catalog
+	call.Catalog
 	t         rapid.TB
 	version   compat.Version
 	now       model.Mono
@@ -180,7 +180,7 @@ type watching struct{ c *cluster }
 func (w watching) Now() model.Mono                         { return w.c.now }
 func (watching) Self() model.NodeID                        { return "self" }
 func (w watching) Rand() uint64                            { return uint64(w.c.now) + uint64(w.c.calls) }
-func (w watching) Catalog() model.Catalog                  { return w.c }
+func (w watching) Catalog() call.Catalog                   { return w.c }
 func (watching) Leader(model.GroupID) (model.NodeID, bool) { return "", false }
 func (watching) Usable(model.NodeID) bool                  { return true }
 

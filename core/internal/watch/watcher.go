@@ -23,7 +23,7 @@ type Host interface {
 	Now() model.Mono
 	Self() model.NodeID
 	Rand() uint64
-	Catalog() model.Catalog
+	Catalog() call.Catalog
 	// Leader returns a group's leader if it is known and connected.
 	Leader(g model.GroupID) (model.NodeID, bool)
 	// Usable reports whether a node is connected and has not timed out recently.

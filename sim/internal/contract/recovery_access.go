@@ -68,7 +68,7 @@ func (d *disaster) checkAccess() {
 		d.checkWarning("the change of a push URL", at)
 	}
 
-	isSuspended := auth.PolicyOf(catalog).Suspended
+	isSuspended := call.PolicyOf(catalog).Suspended
 	d.equal("the suspension in the plan", d.plan.AccessSuspended, isSuspended)
 	d.require(d.access.wasAttempted || (!isSuspended && !subscription.Settings.Push.Restored),
 		"access is suspended, although it has not changed")

@@ -149,7 +149,7 @@ func (t truth) compareAlerts(s *call.GetClusterResult) string {
 	return ""
 }
 
-func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
+func (t truth) compareTopic(cat call.Catalog, r *call.GetTopicResult) string {
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		wrong := t.comparePartition(cat, r.Topic.Partitions[i], p)
@@ -173,7 +173,7 @@ func (t truth) compareTopic(cat model.Catalog, r *call.GetTopicResult) string {
 	return ""
 }
 
-func (t truth) comparePartition(cat model.Catalog, id model.GroupID, p *call.PartitionStatus) string {
+func (t truth) comparePartition(cat call.Catalog, id model.GroupID, p *call.PartitionStatus) string {
 	g, ok := cat.Group(id)
 	if !ok {
 		return ""
@@ -188,7 +188,7 @@ func (t truth) comparePartition(cat model.Catalog, id model.GroupID, p *call.Par
 }
 
 // compareDurability requires that a status is no better than a group that it depends on.
-func (t truth) compareDurability(cat model.Catalog, id model.GroupID, p *call.PartitionStatus) string {
+func (t truth) compareDurability(cat call.Catalog, id model.GroupID, p *call.PartitionStatus) string {
 	g, ok := cat.Group(id)
 	if !ok {
 		return ""

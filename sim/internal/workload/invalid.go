@@ -240,7 +240,7 @@ func (r *Runner) checkInvalidChangedNothing() {
 	for _, s := range catalog.Subscriptions() {
 		check(s.Settings.MaxInFlightMember == markerLimit, "subscription", s.Ref())
 	}
-	policy := auth.PolicyOf(catalog)
+	policy := call.PolicyOf(catalog)
 	for _, rule := range policy.Rules {
 		check(false, "a rule of", rule.Principal)
 	}

@@ -131,7 +131,7 @@ func (c *kafkaRouter) wrongLeader(lost *world.Node) string {
 	}
 	// With key order, a broker that works stays until it hands the partition over, or for longer than this check lasts.
 	hasKeyOrder := func(s *model.Subscription) bool { return s.Settings.KeyOrdered }
-	awaitsHandover := slices.ContainsFunc(model.SubscriptionsOf(catalog, t), hasKeyOrder)
+	awaitsHandover := slices.ContainsFunc(catalog.SubscriptionsOf(t), hasKeyOrder)
 	for i, group := range t.Partitions {
 		leader := w.LeaderOf(group)
 		if leader == nil || leader == lost || len(working) == 0 {

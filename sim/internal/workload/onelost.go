@@ -158,12 +158,12 @@ func (l *oneLost) flows(within time.Duration) (stuck string) {
 	})
 }
 
-func survivesOne(cat model.Catalog) bool {
+func survivesOne(cat call.Catalog) bool {
 	return !slices.ContainsFunc(cat.Groups(), func(g *model.Group) bool { return world.Voters(g) < 3 })
 }
 
 // leaderToFail leads a coordinator in every other run, else any group.
-func leaderToFail(w *world.World, cat model.Catalog, s *random.Stream) *world.Node {
+func leaderToFail(w *world.World, cat call.Catalog, s *random.Stream) *world.Node {
 	groups := slices.Clone(cat.Groups())
 	if s.IntN(2) == 0 {
 		groups = slices.DeleteFunc(groups, func(g *model.Group) bool { return g.Kind != model.GroupCoordinator })

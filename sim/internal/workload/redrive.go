@@ -94,7 +94,7 @@ func (r *Runner) drainRedrives(c *Client) string {
 			}
 		}
 	}
-	var catalog model.Catalog
+	var catalog call.Catalog
 	stuck := r.Eventually(r.World.Opts.Liveness, func() (why string) {
 		catalog, why = r.World.Catalog()
 		return why

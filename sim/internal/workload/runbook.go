@@ -89,7 +89,7 @@ func (o *operator) replace(lost, added *world.Node) {
 }
 
 // lowerReplication follows the advice of a refused drain. A topic may have grown while the lost node still counted.
-func (o *operator) lowerReplication(cat model.Catalog) {
+func (o *operator) lowerReplication(cat call.Catalog) {
 	for _, t := range cat.Topics() {
 		needsEveryNode := int(t.Settings.Replicas) >= len(cat.Nodes())
 		if needsEveryNode && t.Settings.Replicas > 1 && !t.IsHidden() {

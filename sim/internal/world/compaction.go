@@ -39,14 +39,14 @@ func newCompactionChecks() compactionChecks {
 	return compactionChecks{byOwner: map[model.GroupID]*compactedLog{}, byChunkGroup: map[model.GroupID]*compactedLog{}}
 }
 
-func (c *compactionChecks) observeCatalog(cat model.Catalog, applied uint64) {
+func (c *compactionChecks) observeCatalog(cat call.Catalog, applied uint64) {
 	for _, t := range cat.Topics() {
 		c.observeTopic(cat, t)
 	}
 	c.catalogIndex = max(c.catalogIndex, applied)
 }
 
-func (c *compactionChecks) observeTopic(cat model.Catalog, t *model.Topic) {
+func (c *compactionChecks) observeTopic(cat call.Catalog, t *model.Topic) {
 	if t.Cleanup.Policy == 0 {
 		return
 	}

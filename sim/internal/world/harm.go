@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core"
@@ -261,7 +263,7 @@ func (w *World) members(n *Node, id model.GroupID) {
 }
 
 // Catalog is what meta's leader has applied, if no replica has seen a later term.
-func (w *World) Catalog() (model.Catalog, string) {
+func (w *World) Catalog() (call.Catalog, string) {
 	lead := w.LeaderOf(model.MetaGroup)
 	if lead == nil {
 		return nil, "meta has no leader"

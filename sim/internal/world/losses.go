@@ -85,7 +85,7 @@ func newLossChecks(w *World) *lossChecks {
 		mayPassSubscriptions: map[model.SubscriptionID]bool{}, mayPassTopics: map[model.TopicID]bool{}}
 }
 
-func (c *lossChecks) observeCatalog(catalog model.Catalog) {
+func (c *lossChecks) observeCatalog(catalog call.Catalog) {
 	for _, t := range catalog.Topics() {
 		c.mayPassTopics[t.ID] = c.mayPassTopics[t.ID] || t.Cleanup.Compacts()
 		for p, g := range t.Partitions {
@@ -288,7 +288,7 @@ func (c *lossChecks) isUnknownLoser(s *model.Subscription) bool {
 	return false
 }
 
-func (c *lossChecks) atLeast(catalog model.Catalog, key readerName, r *trueReader) uint64 {
+func (c *lossChecks) atLeast(catalog call.Catalog, key readerName, r *trueReader) uint64 {
 	var stillUnacked, neverDelivered uint64
 	for name, at := range r.places { // order: they are sums
 		if _, exists := catalog.TopicByID(name.topic); !exists {

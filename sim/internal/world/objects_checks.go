@@ -125,7 +125,7 @@ func (b *Objects) observeCatalog(m *meta.Machine) {
 
 // observeLocalRetention notes the partitions that have never had a local retention. Those are the ones of a topic that
 // is older than the cluster's use of a store and has no such setting, and of scheduled messages that stay on disk.
-func (b *Objects) observeLocalRetention(cat model.Catalog, t *model.Topic) {
+func (b *Objects) observeLocalRetention(cat call.Catalog, t *model.Topic) {
 	owner := model.OwnerOf(cat, t)
 	if _, isKnown := b.predatesStore[owner.ID]; !isKnown {
 		b.predatesStore[owner.ID] = b.Store == nil
@@ -138,7 +138,7 @@ func (b *Objects) observeLocalRetention(cat model.Catalog, t *model.Topic) {
 }
 
 // isStagedOnDisk reports whether a topic holds scheduled messages to which its owner's local retention does not apply.
-func isStagedOnDisk(cat model.Catalog, t *model.Topic) bool {
+func isStagedOnDisk(cat call.Catalog, t *model.Topic) bool {
 	owner := model.OwnerOf(cat, t)
 	return t.IsStaging() && owner.Settings.LocalRetentionTime >= owner.Retention()
 }

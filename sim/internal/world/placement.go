@@ -49,7 +49,7 @@ func (p *Placement) recordRequest(c call.Client) {
 
 // takeManual reports whether an operator started the group's change. The pin alone does not show it:
 // one step can apply both a move and the request that removes its pin.
-func (p *Placement) takeManual(cat model.Catalog, g *model.Group, severalEntries bool) bool {
+func (p *Placement) takeManual(cat call.Catalog, g *model.Group, severalEntries bool) bool {
 	from, _ := g.Member(g.Change.Remove)
 	t, ok := cat.TopicByID(g.Topic)
 	if !ok {
@@ -77,7 +77,7 @@ func (w *World) Reconciles() bool {
 	return w.Opts.Operator.Placement.RepairAfter > 0
 }
 
-func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
+func (w *World) checkPlacement(cluster uint64, cat call.Catalog) {
 	p := &w.Placement
 	if p.cluster != cluster {
 		*p = Placement{cluster: cluster, nodes: map[model.NodeID]*model.Node{}, groups: map[model.GroupID]*model.Group{},
@@ -120,7 +120,7 @@ func (w *World) checkPlacement(cluster uint64, cat model.Catalog) {
 	}
 }
 
-func (w *World) checkHealth(cat model.Catalog, old, n *model.Node) {
+func (w *World) checkHealth(cat call.Catalog, old, n *model.Node) {
 	switch {
 	case isDeclaredLost(cat, n.Disk):
 	case old == nil || old.Health == model.NodeUp:

@@ -4,8 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+
+	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/node"
@@ -54,7 +55,6 @@ func (v *Invariants) forgetLostHistory(view *replica.View) {
 }
 
 // isDeclaredLost reports whether a recovery has given up a data directory.
-func isDeclaredLost(c model.Catalog, disk model.DiskID) bool {
-	state, ok := c.(interface{ Recovery() call.RecoveryState })
-	return ok && slices.Contains(state.Recovery().LostDisks, disk)
+func isDeclaredLost(c call.Catalog, disk model.DiskID) bool {
+	return c != nil && slices.Contains(c.Recovery().LostDisks, disk)
 }

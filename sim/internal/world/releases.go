@@ -75,7 +75,7 @@ func (w *World) UpgradeIncomplete() string {
 		return ""
 	}
 	for _, n := range w.Nodes {
-		if n.Up && compat.Active(n.Host.Shard().Catalog()) < compat.Latest() {
+		if n.Up && n.Host.Shard().Catalog().ClusterVersion() < compat.Latest() {
 			return fmt.Sprintf("upgrade incomplete: %s is not at cluster version %d", n.ID, compat.Latest())
 		}
 	}

@@ -42,7 +42,7 @@ func (n *Node) replay() {
 	loaded := host.Loaded()
 	for _, id := range n.Host.Shard().Replicas() {
 		v := n.Host.Shard().Replica(id).View()
-		m, self, ok := loaded.Replay(id, v.Applied, w.Opts.Limits, follower{n, id})
+		m, self, ok := loaded.Replay(id, v.Applied, w.Opts.Limits, follower{new(group.Offline), n, id})
 		if !ok || self != v.Replica {
 			continue // the live one applied what a snapshot brought, or began just now
 		}
@@ -57,6 +57,7 @@ func (n *Node) replay() {
 // follower is the host of a machine that only applies entries. It reports a machine that acts as a leader, and shows
 // what the machine would tell the operator in the trace.
 type follower struct {
+	*group.Offline
 	node  *Node
 	group model.GroupID
 }
@@ -80,18 +81,3 @@ func (f follower) Propose([]byte) bool {
 func (f follower) Reply(group.Ref, call.Response, *model.Error) { f.forbid("replies") }
 func (f follower) ReadIndex(group.Ref)                          { f.forbid("confirms its leadership") }
 func (f follower) Ask(uint64, model.GroupID, call.Request)      { f.forbid("calls another group") }
-
-func (follower) Now() model.Mono                { return 0 }
-func (follower) Wall() model.Wall               { return 0 }
-func (follower) WallTrusted() bool              { return false }
-func (follower) WallShared() bool               { return false }
-func (follower) Wake(model.Mono)                {}
-func (follower) Rand() uint64                   { return 0 }
-func (follower) Catalog() model.Catalog         { return nil }
-func (follower) NotLeader() *model.Error        { return nil }
-func (follower) Leading() bool                  { return false }
-func (follower) SegmentAppend([]byte)           {}
-func (follower) SegmentRoll(model.Offset)       {}
-func (follower) SegmentDrop(model.Offset)       {}
-func (follower) Read(uint64, model.Offset, int) {}
-func (follower) ReadAt(uint64, model.Wall)      {}

@@ -3,6 +3,8 @@ package world
 import (
 	"cmp"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -51,12 +53,12 @@ func (w *World) observeReleases() {
 }
 
 // observeFounding narrows the allowed versions to that of the first catalog.
-func (w *World) observeFounding(catalog model.Catalog) {
+func (w *World) observeFounding(catalog call.Catalog) {
 	v := &w.Versions
 	if v.founded {
 		return
 	}
-	if active := compat.Active(catalog); active <= v.Allowed {
+	if active := catalog.ClusterVersion(); active <= v.Allowed {
 		v.Acknowledged = max(v.Acknowledged, active)
 	}
 	v.Allowed = v.Acknowledged

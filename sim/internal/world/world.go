@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
@@ -54,7 +56,7 @@ type World struct {
 	chooser   *random.Stream
 	Founded   int // nodes that founded the cluster; the others joined
 	// stoppedCatalog is the newest catalog that a node had applied when it stopped.
-	stoppedCatalog model.Catalog
+	stoppedCatalog call.Catalog
 	Versions       Versions
 	Objects        *Objects
 	Placement      Placement

@@ -147,7 +147,7 @@ func (g *Guard) AwaitPolicy(ctx context.Context) {
 }
 
 // AuditJoins logs the nodes that are new in the catalog. It must run on the event loop.
-func (g *Guard) AuditJoins(catalog model.Catalog) {
+func (g *Guard) AuditJoins(catalog call.Catalog) {
 	if g.auth != nil {
 		for _, join := range g.auth.members.Update(catalog.Nodes()) {
 			g.auth.audit.Write(join)

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -104,7 +103,7 @@ type Sources struct {
 	Memory  int64 // the node's limit
 	Log     *slog.Logger
 	// OnCatalog is called on the event loop with each sample that knows a metadata leader.
-	OnCatalog func(model.Catalog)
+	OnCatalog func(call.Catalog)
 	// PushBlockedBy returns why a subscription's push worker is blocked, or "".
 	PushBlockedBy func(*model.Subscription) string
 	// ExpiringTokens returns the tokens that need a replacement.
@@ -183,7 +182,7 @@ func watermarks(to monitor.Sink, s *core.Shard) {
 }
 
 // topicName returns the ID of a topic that the catalog does not know.
-func topicName(catalog model.Catalog, id model.TopicID) string {
+func topicName(catalog call.Catalog, id model.TopicID) string {
 	if t, known := catalog.TopicByID(id); known {
 		return t.Name
 	}
@@ -222,7 +221,7 @@ func loads(to monitor.Sink, s *core.Shard) {
 	recovery := s.Recovery()
 	to.Gauge("tapedeck_recovery_losses",
 		"Groups that were recovered from one replica, until the record is cleared.")(float64(recovery.RecoveredGroups()))
-	accessSuspended := monitor.One(auth.PolicyOf(s.Catalog()).Suspended)
+	accessSuspended := monitor.One(call.PolicyOf(s.Catalog()).Suspended)
 	to.Gauge("tapedeck_access_suspended", "1 while a recovery has suspended all tokens and rules.")(accessSuspended)
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
 	to.Gauge("tapedeck_cluster_version_supported",

@@ -28,7 +28,7 @@ func (m *Metrics) reportUsage(to monitor.Sink, s *core.Shard) {
 	maxRequests := core.Config{Limits: control.Budgets.Core}.WithDefaults().Limits.Requests
 	maxPolls := call.Room(maxRequests, &call.Pull{Wait: time.Second})
 	usage.Note(capacity.LongPolls, "", m.sources.Engine.Stats().PendingRequests, int64(maxPolls))
-	policy := auth.PolicyOf(s.Catalog())
+	policy := call.PolicyOf(s.Catalog())
 	for principal, connections := range control.Conns.Owned() {
 		isBuiltin := strings.HasPrefix(principal, "file:") || strings.HasPrefix(principal, "node:")
 		if isBuiltin {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/call"
+
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -40,11 +42,11 @@ type topicState struct {
 }
 
 // CopyCatalog copies c, or returns previous if that is still current. Both can be nil.
-func CopyCatalog(c model.Catalog, previous *Catalog) *Catalog {
-	if c == nil || previous != nil && previous.version >= model.DefinitionsVersion(c) {
+func CopyCatalog(c call.Catalog, previous *Catalog) *Catalog {
+	if c == nil || previous != nil && previous.version >= c.DefinitionsVersion() {
 		return previous
 	}
-	out := &Catalog{model.DefinitionsVersion(c), map[objectKey]nodeState{}, map[objectKey]topicState{},
+	out := &Catalog{c.DefinitionsVersion(), map[objectKey]nodeState{}, map[objectKey]topicState{},
 		map[objectKey]model.SubscriptionSettings{}}
 	meta, known := c.Group(model.MetaGroup)
 	for _, n := range c.Nodes() {

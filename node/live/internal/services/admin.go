@@ -248,7 +248,7 @@ func (n admin) GetCluster(
 	return n.forClients(ctx, view), nil
 }
 
-func topicNames(catalog model.Catalog) map[model.TopicID]string {
+func topicNames(catalog call.Catalog) map[model.TopicID]string {
 	names := map[model.TopicID]string{}
 	if catalog != nil {
 		for _, t := range catalog.Topics() {

@@ -6,7 +6,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -46,7 +45,7 @@ type accessStatus struct {
 }
 
 func accessStatusOf(shard *core.Shard) *accessStatus {
-	status := &accessStatus{suspended: auth.PolicyOf(shard.Catalog()).Suspended}
+	status := &accessStatus{suspended: call.PolicyOf(shard.Catalog()).Suspended}
 	for _, loss := range shard.Recovery().Losses {
 		if loss.Name == call.AccessLoss {
 			status.currentAt = loss.LastTime

@@ -33,14 +33,14 @@ func (d *Dispatcher) RecordRefusal(ctx context.Context, c refusals.Cause, isShar
 }
 
 // refusedAt returns the reference of a refused consumer's subscription, or "". The catalog may be nil.
-func refusedAt(catalog model.Catalog, c refusals.Cause, isShare bool) string {
+func refusedAt(catalog call.Catalog, c refusals.Cause, isShare bool) string {
 	if catalog == nil {
 		return ""
 	}
 	if isShare && c.Topic != "" {
 		return model.ShareSubscriptionRef(catalog, c.Group, c.Topic)
 	}
-	if s, exists := model.SubscriptionByAlias(catalog, c.PubSubName); exists {
+	if s, exists := catalog.SubscriptionByAlias(c.PubSubName); exists {
 		return s.Ref()
 	}
 	return ""

@@ -49,7 +49,7 @@ func TestAnotherClusterCannotChangeAnAddress(t *testing.T) {
 	s := r.nodes["n1"].s
 	foreign := *s.founding
 	foreign.Cluster++
-	s.helloed(s.peers.get("n2"), &hello{address: "elsewhere", founding: &foreign})
+	s.handshake.helloed(s.peers.get("n2"), &hello{address: "elsewhere", founding: &foreign})
 	if got := s.peers.get("n2").node.Address; got != "n2" {
 		t.Errorf("n2's address is %q", got)
 	}

@@ -31,8 +31,8 @@ func (s *Shard) Audit() *AuditReport {
 	a.AtMost("calls", len(s.calls.refs), 4*s.cfg.Limits.Requests)
 	a.Equal("journal queue bytes", s.journal.waiting, audit.Sum(s.journal.queue, func(q queued) int { return q.bytes }))
 	a.Pending("calls", len(s.calls.refs))
-	a.Pending("undelivered responses", len(s.answers)+len(s.askDone))
-	a.Pending("calls between groups", len(s.groupAsks))
+	a.Pending("undelivered responses", len(s.ownCalls.answers)+len(s.ownCalls.askDone))
+	a.Pending("calls between groups", len(s.ownCalls.groupAsks))
 	a.Pending("segment reads", len(s.reader.reads))
 	a.Pending("requests for damaged batches", len(s.reader.fetches))
 	a.AtMost("running repairs", s.reader.runningRepairs, maxRunningRepairs)
@@ -41,11 +41,11 @@ func (s *Shard) Audit() *AuditReport {
 	}))
 	a.Pending("segment fsyncs", len(s.copier.syncs))
 	a.Pending("copy requests", len(s.copier.asks))
-	a.Pending("replica removals", len(s.leaving))
+	a.Pending("replica removals", len(s.follower.leaving))
 	a.Equal("bulk bytes in the journal queue", s.journal.bulkBytes,
 		audit.Sum(s.journal.queue, func(q queued) int { return q.bulkBytes() }))
 	a.Pending("a checkpoint", audit.Count(s.checkpointer.isRunning))
-	a.Pending("disk backpressure", audit.Count(s.behind, s.journal.disk.Hangs))
+	a.Pending("disk backpressure", audit.Count(s.disks.behind, s.journal.disk.Hangs))
 	for _, p := range s.peers.all {
 		a.Require("a peer confirms only bytes that were sent", p.reads.sent.Bytes() >= 0 && p.link.backlog.Bytes() >= 0)
 		a.Pending("messages in pieces", p.link.sender.Len())
@@ -76,10 +76,11 @@ func (s *Shard) auditGroups(a *audit.Report) {
 	a.Equal("claims", s.heartbeats.claims.Len(), claims)
 	a.Equal("indexed replicas", len(s.byGroup), len(s.members))
 	s.recent.Audit(a, shares)
-	a.Equal("queued campaigns", audit.Sum(s.elections.Waiting, func(m *member) int { return audit.Count(!m.gone) }),
+	a.Equal("queued campaigns",
+		audit.Sum(s.runQueue.elections.Waiting, func(m *member) int { return audit.Count(!m.gone) }),
 		candidates)
-	a.AtMost("campaigns", len(s.elections.Running), nodelimit.MaxCampaigns)
-	a.Pending("queued campaigns", len(s.elections.Waiting))
+	a.AtMost("campaigns", len(s.runQueue.elections.Running), nodelimit.MaxCampaigns)
+	a.Pending("queued campaigns", len(s.runQueue.elections.Waiting))
 }
 
 func (s *Shard) auditWatermarks(a *audit.Report) {

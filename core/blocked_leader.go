@@ -17,13 +17,13 @@ const (
 	blockedAfter = 3 * time.Second
 )
 
-func (s *Shard) stepDownIfBlocked(m *member) {
+func (l *leaders) stepDownIfBlocked(m *member) {
 	blockedFor := m.r.CommitStalledFor()
 	if blockedFor >= doubtAfter {
-		s.heartbeats.doubtFollowers(m)
+		l.s.heartbeats.doubtFollowers(m)
 	}
 	if blockedFor >= blockedAfter && m.g.group.Kind == model.GroupPartition {
-		s.stepDownForLowDisks(m)
+		l.stepDownForLowDisks(m)
 	}
 }
 
@@ -31,10 +31,10 @@ func (s *Shard) stepDownIfBlocked(m *member) {
 // it was lost after they were accepted, or the cluster's version has no reports of room. They block
 // the entries that would delete messages, and after an election also reads. A replica with a shorter
 // log wins the next election and discards them; they were never acknowledged.
-func (s *Shard) stepDownForLowDisks(m *member) {
+func (l *leaders) stepDownForLowDisks(m *member) {
 	g := m.r.Group()
-	electsOther := g.GoesOnWithout(0, s.peers.supports)
-	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != s.cfg.Self && s.lowDisk(r.Node) }
+	electsOther := g.GoesOnWithout(0, l.s.peers.supports)
+	lowFollower := func(r model.Replica) bool { return !r.Learner && r.Node != l.cfg.Self && l.s.disks.lowDisk(r.Node) }
 	if electsOther && slices.ContainsFunc(g.Replicas, lowFollower) {
 		// With five replicas, the successor can be blocked too, and must not hand the group back.
 		m.r.StepDown(3 * blockedAfter)

@@ -39,5 +39,5 @@ func (h catchUpHost) IsDamaged(id model.GroupID) bool {
 
 // Call implements catchup.Host.
 func (h catchUpHost) Call(id model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
-	h.s.startAsk(groupAsk{then: then}, id, req)
+	h.s.ownCalls.startAsk(groupAsk{then: then}, id, req)
 }

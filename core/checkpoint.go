@@ -161,7 +161,7 @@ func (c *checkpointer) journalLimit() int64 {
 	if c.stateBytes >= largeStateBytes {
 		bytes = max(bytes, perStateByte*c.stateBytes)
 	}
-	return min(bytes, c.s.space.JournalLimit(c.baseBytes))
+	return min(bytes, c.s.disks.space.JournalLimit(c.baseBytes))
 }
 
 // begin fixes the checkpoint's content, and starts the journal's next generation.
@@ -183,10 +183,10 @@ func (c *checkpointer) begin() {
 		}
 	}
 	c.baseBytes = s.journal.roll(bases)
-	s.space.CheckpointStarted(c.baseBytes)
+	s.disks.space.CheckpointStarted(c.baseBytes)
 
 	var head wire.Codec
-	(&checkpointState{founding: s.founding, seen: s.seen, lives: s.lives}).codeHead(&head)
+	(&checkpointState{founding: s.founding, seen: s.follower.seen, lives: s.fencing.lives}).codeHead(&head)
 	groups := uint64(len(c.unencoded))
 	wire.Uint(&head, &groups)
 
@@ -217,7 +217,7 @@ func (c *checkpointer) encode() {
 	effect := c.effect
 	c.effect, c.unencoded = Checkpoint{}, nil
 	c.stateBytes = int64(effect.Pieces.Len())
-	c.s.space.CheckpointEncoded(c.stateBytes)
+	c.s.disks.space.CheckpointEncoded(c.stateBytes)
 	if !c.cfg.CheckpointInPieces {
 		effect.State, effect.Pieces = effect.Pieces.Join(), nil
 	}
@@ -236,6 +236,6 @@ func (c *checkpointer) done(ev CheckpointDone) bool {
 		return false
 	}
 	c.dueAt = model.Never
-	c.s.space.CheckpointDone()
+	c.s.disks.space.CheckpointDone()
 	return c.releases
 }

@@ -15,7 +15,7 @@ func TestAClaimCountsAfterAnEarlierLogLineAboutThePeer(t *testing.T) {
 	s := r.nodes["n1"].s
 	older := *s.founding
 	older.Cluster++
-	s.helloed(&peer{node: model.Node{ID: "n2"}, later: true, warned: true}, &hello{founding: &older})
+	s.handshake.helloed(&peer{node: model.Node{ID: "n2"}, later: true, warned: true}, &hello{founding: &older})
 	if !strings.Contains(s.refused, ConflictCause) {
 		t.Errorf("the node keeps serving a second cluster: %q", s.refused)
 	}

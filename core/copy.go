@@ -45,7 +45,7 @@ func (cp *copier) newAsk(m *member, replaces uint64) uint64 {
 // retryAt continues a copy later.
 func (cp *copier) retryAt(m *member, at model.Mono) {
 	m.copying.retryAt = at
-	cp.s.plan(m)
+	cp.s.runQueue.plan(m)
 }
 
 // copying is a snapshot whose content is being fetched.
@@ -116,7 +116,7 @@ func (cp *copier) mayInstall(m *member, msg *pb.Message) bool {
 		cp.resetStore(m, p.LocalStart())
 		return false
 	}
-	if cp.s.diskLow && !m.emptying && p.LocalStart() > markOf(m.id, own, m.resetAt).Start {
+	if cp.s.disks.diskLow && !m.emptying && p.LocalStart() > markOf(m.id, own, m.resetAt).Start {
 		cp.trimStore(m, p.LocalStart())
 	}
 	if c.ask == 0 && !c.waiting {
@@ -185,7 +185,7 @@ func (cp *copier) copyMore(m *member) {
 		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
-	if cp.s.behind || c.at < c.end && cp.s.space.Exhausted(cp.now.Mono) {
+	if cp.s.disks.behind || c.at < c.end && cp.s.disks.space.Exhausted(cp.now.Mono) {
 		cp.retryAt(m, cp.now.Mono.Add(helloInterval))
 		return
 	}
@@ -209,7 +209,7 @@ func (cp *copier) copyMore(m *member) {
 	c.ask, c.mark = cp.newAsk(m, c.ask), 0
 	c.retryAt = cp.now.Mono.Add(cp.cfg.Timing.TryTimeout)
 	cp.s.ask(c.from, c.ask, m.id, readStored(c.at, cp.s.placement.copySize(m)))
-	cp.s.plan(m)
+	cp.s.runQueue.plan(m)
 }
 
 // readStored returns the request for another replica's stored batches.
@@ -244,7 +244,7 @@ func (cp *copier) copied(ask uint64, resp call.Response, err *model.Error) {
 		}
 		run = run[len(v):]
 		if v.Base() == c.at && v.Next() <= c.end {
-			if !cp.s.reserveReplicated(uint64(len(v))) {
+			if !cp.s.disks.reserveReplicated(uint64(len(v))) {
 				break
 			}
 			if slices.Contains(c.rolls, v.Base()) || c.written >= cp.cfg.Limits.SegmentBytes {
@@ -284,7 +284,7 @@ func (cp *copier) segmentDone(ev SegmentDone) {
 	}
 	cp.endCopy(m)
 	m.r.Install(c.msg)
-	cp.s.touch(m)
+	cp.s.runQueue.touch(m)
 }
 
 // endCopy forgets a copy and its open request, whose response may never arrive.

@@ -90,7 +90,7 @@ func (sr *segmentReader) noteDamage(m *member, d *SegmentDamage) *damagedRange {
 	sr.note("group %d: segment file %s is corrupt at byte %d, offsets %d to %d: %s",
 		m.id, d.File, d.Position, from, end-1, d.Cause)
 	// The journal may refer to large batches in the file. After a checkpoint, a restart no longer reads them.
-	sr.s.checkpointSoon()
+	sr.s.disks.checkpointSoon()
 	sr.wakeAt(sr.now.Mono)
 	return r
 }
@@ -212,7 +212,7 @@ func (sr *segmentReader) fetchDamaged(r *damagedRange, d *SegmentDamage) {
 		}
 		r.lostEnd = 0
 		switch {
-		case r.isGap && !sr.s.reserveReplicated(uint64(len(run))):
+		case r.isGap && !sr.s.disks.reserveReplicated(uint64(len(run))):
 			sr.failRepair(r, model.Errorf(model.ResourceExhausted, "the disk is nearly full"))
 		default:
 			r.stage, r.source = repairWriting, source

@@ -49,7 +49,7 @@ func (f *fitness) tick(s *Shard) {
 	default:
 		s.info("this node can use the cluster's object store, and takes leadership and replicas again")
 	}
-	f.unfit, s.helloAt = unfit, s.now.Mono
+	f.unfit, s.handshake.helloAt = unfit, s.now.Mono
 }
 
 // StoreFails reports whether the cluster has an object store that this node cannot read or write. Unlike Load.Unfit,

@@ -38,7 +38,7 @@ func newFloorWait(s *Shard, rec *Recovered) *floorWait {
 	for _, n := range catalog.Nodes() {
 		w.rule.Nodes = append(w.rule.Nodes, n.ID)
 		if n.ID != s.cfg.Self && s.peers.get(n.ID) == nil {
-			s.setAddress(s.peers.add(n.ID), n.Address)
+			s.handshake.setAddress(s.peers.add(n.ID), n.Address)
 		}
 	}
 	return w
@@ -54,9 +54,9 @@ func (w *floorWait) step(ev Event) (isOver bool) {
 	case VerifiedPacket:
 		w.packet(ev.From, ev.Data)
 	case PeerFound:
-		w.s.peerFound(ev.Node)
+		w.s.handshake.peerFound(ev.Node)
 	case DiskSpace:
-		w.s.diskSpace(ev)
+		w.s.disks.diskSpace(ev)
 	case Stopping:
 		w.stopping = true
 	case Request:
@@ -109,7 +109,7 @@ func (w *floorWait) packet(from model.NodeID, body []byte) {
 	if h.founding == nil {
 		h.versions.Prepared = 0 // a node outside the cluster says nothing of its version
 	}
-	w.s.setAddress(p, h.address)
+	w.s.handshake.setAddress(p, h.address)
 	w.rule.Heard(w.now.Mono, from, head.from, h.versions)
 	if h.answer {
 		w.sendHello(p, false)

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -23,6 +22,16 @@ import (
 // and stays out: the empty voter it would otherwise play could vote committed data
 // away.
 
+// bootstrap takes a node with an empty directory into a cluster, as a founder or by joining.
+type bootstrap struct {
+	*env
+	s        *Shard
+	foundSeq uint64 // journal sequence of the founding, while under way
+	backs    uint64 // the cluster this node would found with all its peers; 0: some are missing
+	// joiningUntil is how long a node that has just joined ignores notices of its removal.
+	joiningUntil model.Mono
+}
+
 // bootstrapWait is how long a node told to found waits for peers to say that
 // they are empty and take part.
 const bootstrapWait = 2 * time.Second
@@ -31,86 +40,28 @@ const bootstrapWait = 2 * time.Second
 // that, they can all be empty while nodes that joined later keep the cluster running.
 const maxLostFounders = 2
 
-func (s *Shard) helloed(p *peer, h *hello) {
-	if err := h.check(); err != nil {
-		if !p.warned {
-			p.warned = true
-			s.note("node %s sent an invalid handshake: %v", p.node.ID, err)
-		}
-		return
-	}
-	if h.founding != nil && s.peers.rejectNewer(p, s.supports(h.founding.Version)) {
-		return
-	}
-	p.versions.Merge(h.versions)
-	if h.answer {
-		s.sendHello(p, false)
-	} else {
-		p.toldStop = s.stopping
-		s.heartbeats.confirm(p)
-	}
-	s.followHello(p, h)
-	if h.peers != s.peers.hash() && !p.warned && !p.later && s.founding == nil && h.founding == nil {
-		p.warned = true
-		s.logError("node %s has a different peer list: use the same --peers on every node", p.node.ID)
-	}
-	p.empty, p.cluster, p.backs = h.founding == nil, 0, h.backs
-	if h.founding != nil {
-		p.cluster = h.founding.Cluster
-	}
-	if s.founding != nil && p.cluster == s.founding.Cluster && !s.rejectOlder(p) {
-		s.prepareUpgrade(p.versions.Prepared)
-	}
-	switch {
-	case s.founding == nil && p.isBelowFloor():
-		s.peers.noteBelowFloor(p)
-	case s.founding == nil && h.join != nil && h.founding != nil:
-		s.join(h.founding, h.join, h.version)
-	case h.join != nil && h.founding != nil && h.founding.Cluster == s.founding.Cluster:
-		s.beginMetaAgain(h.join, h.version)
-	case s.founding == nil && h.founding != nil:
-		s.joinFounding(p, h.founding)
-	case s.founding != nil && h.founding == nil && !s.isFounder(p):
-		s.letJoin(p)
-	case s.founding == nil:
-		s.maybeFound()
-	case h.founding != nil && h.founding.Cluster != s.founding.Cluster:
-		if slices.ContainsFunc(h.founding.Nodes, func(n model.Node) bool { return n.ID == s.cfg.Self }) {
-			s.claimed(Claimed{p.node.ID, model.FormatClusterID(p.cluster)}) // it connected before the founding
-		}
-		if !p.warned {
-			p.warned = true
-			s.note("node %s belongs to another cluster (%x, this is %x): ignoring its packets",
-				p.node.ID, h.founding.Cluster, s.founding.Cluster)
-		}
-	case h.answer && h.founding != nil && h.founding.Cluster == s.founding.Cluster && s.meta != nil &&
-		!s.inCatalog(p.node.ID):
-		s.tellRemoved(p)
-	}
-}
-
 // joinFounding takes over a peer's founding that names this data folder.
-func (s *Shard) joinFounding(p *peer, f *meta.Founding) {
-	if s.named(f) {
-		s.found(f)
+func (bs *bootstrap) joinFounding(p *peer, f *meta.Founding) {
+	if bs.named(f) {
+		bs.found(f)
 		return
 	}
 	if !p.warned {
 		p.warned = true
-		s.info("the data directory is empty and node %s belongs to existing cluster %016x: "+
+		bs.info("the data directory is empty and node %s belongs to existing cluster %016x: "+
 			"waiting to join it with new replicas", p.node.ID, f.Cluster)
 	}
 }
 
 // named says whether a founding names this data folder.
-func (s *Shard) named(f *meta.Founding) bool {
-	return slices.ContainsFunc(f.Nodes, func(n model.Node) bool { return n.ID == s.cfg.Self && n.Disk == s.self.Disk })
+func (bs *bootstrap) named(f *meta.Founding) bool {
+	return slices.ContainsFunc(f.Nodes, func(n model.Node) bool { return n.ID == bs.cfg.Self && n.Disk == bs.s.self.Disk })
 }
 
 // isFounder says that a peer's folder is named by the founding: it takes the
 // founding over by itself.
-func (s *Shard) isFounder(p *peer) bool {
-	for _, n := range s.founding.Nodes {
+func (bs *bootstrap) isFounder(p *peer) bool {
+	for _, n := range bs.s.founding.Nodes {
 		if n.ID == p.node.ID && n.Disk == p.inc.Disk {
 			return true
 		}
@@ -121,73 +72,61 @@ func (s *Shard) isFounder(p *peer) bool {
 // beginMetaAgain replaces this node's replica of meta, which is out of its group
 // and so cannot learn it from the catalog. One record does both: with a crash
 // between two, the node would find no replica and begin as the founder it was.
-func (s *Shard) beginMetaAgain(g *model.Group, version uint64) {
+func (bs *bootstrap) beginMetaAgain(g *model.Group, version uint64) {
+	s := bs.s
 	m := s.byGroup[model.MetaGroup]
-	id, here := s.joinsHere(g)
-	if m == nil || !here || id == m.r.Self() || version <= s.seen || version <= s.meta.Catalog().Version() {
+	id, here := bs.joinsHere(g)
+	if m == nil || !here || id == m.r.Self() || version <= s.follower.seen || version <= s.meta.Catalog().Version() {
 		return
 	}
-	s.cfg.Probe.Hit(probe.MetaBeginsAgain)
+	bs.cfg.Probe.Hit(probe.MetaBeginsAgain)
 	s.endMember(m)
 	s.createMember(*g, version)
-	s.version = s.meta.Catalog().Version()
-}
-
-// check refuses what no node says: it would be founded or joined for good.
-func (h *hello) check() error {
-	if h.founding != nil {
-		if err := h.founding.Validate(); err != nil {
-			return err
-		}
-	}
-	if g := h.join; g != nil && (h.founding == nil || g.ID != model.MetaGroup || g.Kind != model.GroupMeta ||
-		len(g.Replicas) == 0) {
-		return fmt.Errorf("group %d of kind %d is not a meta group that can be joined", g.ID, g.Kind)
-	}
-	return nil
+	s.follower.version = s.meta.Catalog().Version()
 }
 
 // joinsHere says which replica of a group begins here as one that joins. Taken
 // for a founder it would vote with an empty log.
-func (s *Shard) joinsHere(g *model.Group) (model.ReplicaID, bool) {
-	r, ok := g.On(s.cfg.Self, s.self.Disk)
+func (bs *bootstrap) joinsHere(g *model.Group) (model.ReplicaID, bool) {
+	r, ok := g.On(bs.cfg.Self, bs.s.self.Disk)
 	return r.ID, ok && r.Joined
 }
 
 // join makes this node part of a cluster that took its folder in.
-func (s *Shard) join(f *meta.Founding, g *model.Group, version uint64) {
-	if _, here := s.joinsHere(g); !here {
+func (bs *bootstrap) join(f *meta.Founding, g *model.Group, version uint64) {
+	if _, here := bs.joinsHere(g); !here {
 		return
 	}
-	s.joiningUntil = s.now.Mono.Add(reportEvery)
-	s.foundThen(f, func() { s.createMember(*g, version) })
+	bs.joiningUntil = bs.now.Mono.Add(reportEvery)
+	bs.foundThen(f, func() { bs.s.createMember(*g, version) })
 }
 
 // maybeFound founds when every configured peer has said that it is empty, and
 // that it would found the very same cluster. An empty answer alone grows old: by
 // the time it counts, its sender may have founded with others. One that would
 // found this cluster can only ever have founded this one.
-func (s *Shard) maybeFound() {
-	if s.founding != nil || s.foundSeq != 0 || s.cfg.Join {
+func (bs *bootstrap) maybeFound() {
+	s := bs.s
+	if s.founding != nil || bs.foundSeq != 0 || bs.cfg.Join {
 		return
 	}
-	f, missing := s.mayFound()
+	f, missing := bs.mayFound()
 	backs := f.Cluster
 	if missing > 0 {
 		backs = 0
 	}
-	if backs != s.backs {
-		s.backs = backs
+	if backs != bs.backs {
+		bs.backs = backs
 		for _, p := range s.peers.all {
-			s.sendHello(p, false)
+			s.handshake.sendHello(p, false)
 		}
 	}
-	waited := s.now.Mono.Sub(s.started) >= bootstrapWait
-	if missing > 0 && (!s.cfg.Bootstrap || !waited) || s.clusterThere() {
+	waited := bs.now.Mono.Sub(bs.started) >= bootstrapWait
+	if missing > 0 && (!bs.cfg.Bootstrap || !waited) || bs.clusterThere() {
 		return
 	}
-	if s.cfg.AwaitCluster && !waited && len(f.Nodes) <= maxLostFounders {
-		s.helloAt = min(s.helloAt, s.started.Add(bootstrapWait))
+	if bs.cfg.AwaitCluster && !waited && len(f.Nodes) <= maxLostFounders {
+		s.handshake.helloAt = min(s.handshake.helloAt, bs.started.Add(bootstrapWait))
 		return
 	}
 	for _, p := range s.peers.all {
@@ -196,25 +135,25 @@ func (s *Shard) maybeFound() {
 		}
 	}
 	if err := f.Validate(); err != nil {
-		s.logError("cannot bootstrap the cluster: %v", err)
+		bs.logError("cannot bootstrap the cluster: %v", err)
 		return
 	}
-	s.found(f)
+	bs.found(f)
 }
 
 // clusterThere says that a peer is part of a cluster: this node, with an empty folder,
 // joins it, whatever it was told to do without peers.
-func (s *Shard) clusterThere() bool {
-	return slices.ContainsFunc(s.peers.all, func(p *peer) bool {
-		return (p.cluster != 0 || p.tooNew && !p.empty) && (!p.later || s.peers.reachable(p))
+func (bs *bootstrap) clusterThere() bool {
+	return slices.ContainsFunc(bs.s.peers.all, func(p *peer) bool {
+		return (p.cluster != 0 || p.tooNew && !p.empty) && (!p.later || bs.s.peers.reachable(p))
 	})
 }
 
 // mayFound is what this node would found with the peers that are known to be
 // empty, and how many it lacks. Who is not configured here has to join.
-func (s *Shard) mayFound() (f *meta.Founding, missing int) {
-	f = &meta.Founding{Nodes: []model.Node{s.selfNode()}, Coordinators: s.cfg.Coordinators, Version: s.cfg.MaxVersion}
-	for _, p := range s.peers.all {
+func (bs *bootstrap) mayFound() (f *meta.Founding, missing int) {
+	f = &meta.Founding{Nodes: []model.Node{bs.s.selfNode()}, Coordinators: bs.cfg.Coordinators, Version: bs.cfg.MaxVersion}
+	for _, p := range bs.s.peers.all {
 		switch {
 		case p.later:
 		case p.inc.Boot != 0 && p.empty && !p.isBelowFloor():
@@ -248,23 +187,39 @@ func clusterID(nodes []model.Node) uint64 {
 }
 
 // found makes a founding durable; only then does this node act on it.
-func (s *Shard) found(f *meta.Founding) { s.foundThen(f, func() {}) }
+func (bs *bootstrap) found(f *meta.Founding) { bs.foundThen(f, func() {}) }
 
-func (s *Shard) foundThen(f *meta.Founding, then func()) {
-	if s.foundSeq != 0 {
+func (bs *bootstrap) foundThen(f *meta.Founding, then func()) {
+	s := bs.s
+	if bs.foundSeq != 0 {
 		return
 	}
 	version := max(f.Version, compat.Floor) // the founding keeps the cluster's first version
-	s.upgrade.Prepare(version)
-	s.useVersion(version)
+	s.upgrader.upgrade.Prepare(version)
+	s.upgrader.useVersion(version)
 	rec := JournalRecord{Type: RecordBootstrap, Payload: wire.Pieces{wire.Encode(f)}}
-	s.foundSeq = s.journal.append(rec, true, nil, func() {
-		s.upgrade.Synced(version)
+	bs.foundSeq = s.journal.append(rec, true, nil, func() {
+		s.upgrader.upgrade.Synced(version)
 		s.founding = f
 		then()
 		s.begin()
 		for _, p := range s.peers.all {
-			s.sendHello(p, false) // who is still asking learns it at once
+			s.handshake.sendHello(p, false) // who is still asking learns it at once
 		}
 	})
+}
+
+// followFounding creates the meta replica; the catalog it starts with names the
+// other groups of the founding.
+func (bs *bootstrap) followFounding() {
+	s := bs.s
+	for _, g := range s.founding.Groups() {
+		if g.ID != model.MetaGroup {
+			continue
+		}
+		if _, here := s.replicaHere(&g); !here {
+			panic("this node takes part in a founding that does not name it")
+		}
+		s.createMember(g, 0)
+	}
 }

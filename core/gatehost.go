@@ -68,10 +68,10 @@ func (h gateHost) Reply(id uint64, result call.ClientResult, err *model.Error) {
 		h.s.emit(Reply{id, result, err})
 		return
 	}
-	if a, ok := h.s.groupAsks[id]; ok {
-		delete(h.s.groupAsks, id)
+	if a, ok := h.s.ownCalls.groupAsks[id]; ok {
+		delete(h.s.ownCalls.groupAsks, id)
 		a.resp, a.err = result, err
-		h.s.askDone = append(h.s.askDone, a)
+		h.s.ownCalls.askDone = append(h.s.ownCalls.askDone, a)
 	}
 }
 
@@ -96,7 +96,7 @@ func (h gateHost) Reachable(n model.NodeID) bool {
 func (h gateHost) DiskHangs() bool { return h.s.journal.disk.Hangs }
 
 // DiskLow implements gateway.Host.
-func (h gateHost) DiskLow(n model.NodeID) bool { return h.s.lowDisk(n) }
+func (h gateHost) DiskLow(n model.NodeID) bool { return h.s.disks.lowDisk(n) }
 
 // Status implements gateway.Host.
 func (h gateHost) Status() []call.GroupStatus {

@@ -39,7 +39,9 @@ var _ liveness.View = (*heartbeats)(nil)
 
 // isExchanging is false until the node is in a cluster. It sends no heartbeats and no probes before, and only the
 // responses to its hellos confirm its peers.
-func (h *heartbeats) isExchanging() bool { return h.s.upgrade.Directory().InUse >= compat.Floor }
+func (h *heartbeats) isExchanging() bool {
+	return h.s.upgrader.upgrade.Directory().InUse >= compat.Floor
+}
 
 // Supports implements liveness.View.
 func (h *heartbeats) Supports(r model.Replica) bool { return h.s.peers.supports(r) }
@@ -76,7 +78,7 @@ func (h *heartbeats) update(p *peer, change func(*liveness.Peer)) {
 	for _, m := range h.s.members {
 		if m.r.SharesWith(p.node.ID) {
 			h.s.leaders.wake(m)
-			h.s.plan(m)
+			h.s.runQueue.plan(m)
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // retryHint is what a caller is told to wait when nothing better is known.
@@ -174,14 +173,4 @@ func (j *journalState) roll(bases []JournalRecord) (bytes int64) {
 	}
 	j.bytes, j.records = 0, 0 // what the next one would begin with, too, is no growth
 	return bytes
-}
-
-// saveLives writes what is known to the journal. Nobody waits for it.
-func (s *Shard) saveLives() {
-	s.livesAt = model.Never
-	if s.founding == nil {
-		return // nothing depends on this folder yet
-	}
-	s.lives.Saved()
-	s.journal.write(JournalRecord{Type: RecordLives, Payload: wire.Pieces{wire.Encode(&s.lives)}}, false)
 }

@@ -35,5 +35,5 @@ func (h kafkaLeaderHost) Responds(n model.NodeID) bool { return h.Up(n) && h.Res
 
 // Propose implements kafkaleader.Host.
 func (h kafkaLeaderHost) Propose(command call.Request, done func()) {
-	h.s.startAsk(groupAsk{then: func(call.Response, *model.Error) { done() }}, model.MetaGroup, command)
+	h.s.ownCalls.startAsk(groupAsk{then: func(call.Response, *model.Error) { done() }}, model.MetaGroup, command)
 }

@@ -193,7 +193,7 @@ func TestHopelessCampaignsTakeNoTurn(t *testing.T) {
 	n1.step(PeerDown{Peer: "n2"})
 	n1.step(PeerDown{Peer: "n3"})
 	r.run(time.Second)
-	if n := len(n1.s.elections.Waiting); n > 0 {
+	if n := len(n1.s.runQueue.elections.Waiting); n > 0 {
 		t.Errorf("%d groups wait for others that nobody can vote for", n)
 	}
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -13,10 +14,12 @@ const maxSweep = 256
 // leaders gives the groups that this node leads their beats. An awake leader gets every one. A settled leader (see
 // core/replica/idle.go) is only visited by a sweep over all replicas, so idle groups add almost nothing to a beat.
 type leaders struct {
-	s       *Shard
-	awake   []*member
-	spare   []*member     // the previous list, for its capacity
-	sweepAt model.GroupID // the next one
+	*env
+	s         *Shard
+	awake     []*member
+	spare     []*member     // the previous list, for its capacity
+	sweepAt   model.GroupID // the next one
+	handOvers int           // to preferred leaders, in this beat
 }
 
 // wake gives a replica the next beat if it leads.
@@ -76,15 +79,55 @@ func (l *leaders) sweep(intervals int) {
 func (l *leaders) maintain(m *member) {
 	s := l.s
 	if s.journal.disk.Hangs {
-		s.yield(m)
+		l.yield(m)
 		return
 	}
-	s.balance(m)
-	s.snapshotLowFollowers(m)
+	l.balance(m)
+	s.disks.snapshotLowFollowers(m)
 	s.carry(m)
-	s.finalizeUpgrade(m)
+	s.upgrader.finalizeUpgrade(m)
 	if s.cfg.Choice.Rare(choice.HandOver) {
-		s.handOver(m)
+		l.handOver(m)
 	}
-	s.stepDownIfBlocked(m)
+	l.stepDownIfBlocked(m)
+}
+
+// handOver hands leadership to any replica.
+func (l *leaders) handOver(m *member) {
+	rs := m.r.Group().Replicas
+	m.r.TransferTo(rs[l.s.random()%uint64(len(rs))].ID)
+}
+
+// balanceAfter is how long a replica leads before it hands over to the preferred
+// leader: long enough that a node that comes and goes does not drag leadership along.
+const balanceAfter = 10 * time.Second
+
+// maxHandOvers is how many groups do so in one beat: each costs an election, and a node
+// that comes back may be the preferred leader of hundreds.
+const maxHandOvers = 8
+
+// balance hands leadership to the replica that placement prefers, once that is
+// caught up and nothing is under way here.
+func (l *leaders) balance(m *member) {
+	s := l.s
+	preferred, after := l.preferred(m)
+	if preferred == m.r.Self() {
+		return
+	}
+	// A transfer between nodes that are behind with their work would only add to it.
+	if node, _ := m.r.NodeOf(uint64(preferred)); s.peers.isLate(node) && !s.disks.diskLow {
+		return
+	}
+	if l.handOvers < maxHandOvers && m.r.Leading() && l.now.Mono.Sub(max(m.r.LeadsSince(), m.balanced)) >= after {
+		m.balanced = l.now.Mono
+		if m.r.TransferTo(preferred) {
+			l.handOvers++
+		} else if m.id != model.MetaGroup && !m.retriesTransfer && s.placement.active() && m.r.InSync(preferred) {
+			// A busy group always has proposals in flight. Let them finish, and retry at the next beat.
+			m.r.PauseProposals()
+			m.balanced, m.retriesTransfer = 0, true
+			return
+		}
+		m.retriesTransfer = false
+	}
 }

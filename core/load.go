@@ -208,14 +208,14 @@ func (s *Shard) start(rec *Recovered) {
 	l := rec.Loaded
 	s.journal.resume(rec)
 	s.checkpointer.begunAt = s.now.Mono
-	s.founding, s.seen, s.lives = l.founding, l.seen, l.lives
-	s.upgrade = upgrade.New(s.cfg.MaxVersion, rec.directory())
+	s.founding, s.follower.seen, s.fencing.lives = l.founding, l.seen, l.lives
+	s.upgrader.upgrade = upgrade.New(s.cfg.MaxVersion, rec.directory())
 	if s.founding != nil {
-		s.prepareUpgrade(compat.Floor)
-		s.useVersion(compat.Floor)
+		s.upgrader.prepareUpgrade(compat.Floor)
+		s.upgrader.useVersion(compat.Floor)
 	}
 	s.reader.resumeScrub(rec.Scrub)
-	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.named(s.founding) {
+	if s.founding != nil && l.groups[model.MetaGroup] == nil && !s.bootstrap.named(s.founding) {
 		// It was let join, and crashed before its first replica was durable: it has
 		// promised nothing, and asks again.
 		s.founding = nil
@@ -230,37 +230,23 @@ func (s *Shard) start(rec *Recovered) {
 	if s.founding != nil {
 		s.begin()
 	} else {
-		s.maybeFound()
+		s.bootstrap.maybeFound()
 	}
 	if len(rec.LostNodes) > 0 {
 		s.recovery.TakeOverMetadata(rec.LostNodes)
 	}
 	s.reader.recheckDamage(rec.Damage)
-	s.hello()
+	s.handshake.hello()
 }
 
 // begin starts the first groups, unless they came from the journal, and follows the catalog.
 func (s *Shard) begin() {
 	if s.byGroup[model.MetaGroup] == nil {
-		s.followFounding()
+		s.bootstrap.followFounding()
 	}
 	if s.meta != nil {
-		s.version = s.meta.Catalog().Version()
-		s.followCatalog()
+		s.follower.version = s.meta.Catalog().Version()
+		s.follower.followCatalog()
 		recoveryHost{gateHost{s}}.followCatalog()
-	}
-}
-
-// followFounding creates the meta replica; the catalog it starts with names the
-// other groups of the founding.
-func (s *Shard) followFounding() {
-	for _, g := range s.founding.Groups() {
-		if g.ID != model.MetaGroup {
-			continue
-		}
-		if _, here := s.replicaHere(&g); !here {
-			panic("this node takes part in a founding that does not name it")
-		}
-		s.createMember(g, 0)
 	}
 }

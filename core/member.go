@@ -172,8 +172,8 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 	s.byGroup[m.id] = m
 	at, _ := slices.BinarySearchFunc(s.members, m.id, compareMember)
 	s.members = slices.Insert(s.members, at, m)
-	s.touch(m)
-	s.plan(m)
+	s.runQueue.touch(m)
+	s.runQueue.plan(m)
 	return nil
 }
 
@@ -181,7 +181,7 @@ func (s *Shard) createMember(g model.Group, version uint64) {
 	id, _ := s.replicaHere(&g)
 	g.Founders = s.recovery.Founders(&g, id)
 	d := definition{g, version}
-	s.seen = max(s.seen, version)
+	s.follower.seen = max(s.follower.seen, version)
 	s.journal.write(JournalRecord{Type: RecordGroup, Group: g.ID, Payload: wire.Pieces{wire.Encode(&d)}}, false)
 	if err := s.addMember(d, replica.NewLoader(g, id)); err != nil {
 		panic(err) // a fresh replica has nothing that could be wrong
@@ -197,7 +197,7 @@ func (s *Shard) dropMembers(list []*member, version uint64) {
 }
 
 func (s *Shard) recordDrop(m *member, version uint64) {
-	s.seen = max(s.seen, version)
+	s.follower.seen = max(s.follower.seen, version)
 	s.cfg.Probe.Hit(probe.ReplicaDropped)
 	rec := JournalRecord{Type: RecordDrop, Group: m.id, Index: version}
 	if m.g.group.Kind != model.GroupPartition {
@@ -206,12 +206,12 @@ func (s *Shard) recordDrop(m *member, version uint64) {
 	}
 	// The journal knows before the files go: recovery would miss them. Until then
 	// no new replica of the group begins, whose segments would go with the old.
-	s.leaving[m.id] = true
+	s.follower.leaving[m.id] = true
 	s.journal.append(rec, true, nil, func() {
-		delete(s.leaving, m.id)
+		delete(s.follower.leaving, m.id)
 		s.emit(SegmentReset{Group: m.id, Remove: true})
-		s.makeRoom()
-		s.followGroups([]model.GroupID{m.id})
+		s.disks.makeRoom()
+		s.follower.followGroups([]model.GroupID{m.id})
 	})
 }
 
@@ -311,7 +311,7 @@ func (m *member) ReadIndex(ref group.Ref) { m.r.ReadIndex(ref) }
 func (m *member) Wake(at model.Mono) {
 	m.wakeAt = at
 	if m.r != nil {
-		m.s.plan(m)
+		m.s.runQueue.plan(m)
 	}
 }
 
@@ -320,7 +320,7 @@ func (m *member) Rand() uint64 { return m.s.random() }
 
 // Ask implements group.Host.
 func (m *member) Ask(id uint64, g model.GroupID, req call.Request) {
-	m.s.startAsk(groupAsk{member: m, id: id}, g, req)
+	m.s.ownCalls.startAsk(groupAsk{member: m, id: id}, g, req)
 }
 
 // Catalog implements group.Host.
@@ -351,7 +351,7 @@ func (m *member) SegmentRoll(at model.Offset) { m.s.emit(SegmentRoll{m.id, at}) 
 // SegmentDrop implements group.Host.
 func (m *member) SegmentDrop(before model.Offset) {
 	m.s.emit(SegmentDrop{m.id, before})
-	m.s.makeRoom()
+	m.s.disks.makeRoom()
 }
 
 // Read implements group.Host.
@@ -376,7 +376,7 @@ func (m *member) Submit(j *work.Job) {
 	j.Canceled = func() bool { return m.gone || canceled() }
 	j.Done = func() {
 		done()
-		m.s.touch(m)
+		m.s.runQueue.touch(m)
 	}
 	m.s.work.Submit(j)
 }
@@ -439,7 +439,7 @@ func (v raftServices) SendRaft(g model.GroupID, to model.Replica, msg *pb.Messag
 // Touched implements replica.Services.
 func (v raftServices) Touched(model.GroupID) {
 	if v.m.r != nil {
-		v.m.s.touch(v.m)
+		v.m.s.runQueue.touch(v.m)
 	}
 }
 

@@ -54,8 +54,8 @@ func TestDroppedAndCreatedInOneStep(t *testing.T) {
 	n.hold = true
 	n.s.Step(r.instant(), Tick{})
 	n.s.effects = nil
-	n.s.dropMembers([]*member{m}, n.s.version)
-	n.s.followCatalog()
+	n.s.dropMembers([]*member{m}, n.s.follower.version)
+	n.s.follower.followCatalog()
 	if n.s.byGroup[g.ID] != nil {
 		t.Fatal("the next replica is here before the old one's end is durable")
 	}

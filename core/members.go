@@ -12,47 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/replica"
 )
 
-// innerRequest marks requests that the shard makes of its own gateway; nobody
-// outside waits for their replies.
-const innerRequest = 1 << 63
-
 // reportEvery spaces the reports of one change, and the requests to let one node join.
 const reportEvery = time.Second
-
-func (s *Shard) askMeta(req call.Request) {
-	s.inner++
-	s.gate.Request(s.inner|innerRequest, &call.Admin{Request: req}, s.now.Mono.Add(s.cfg.Timing.LeaderWait))
-}
-
-// groupAsk is what a group here asks of another group.
-type groupAsk struct {
-	member *member
-	id     uint64
-	resp   call.ClientResult
-	err    *model.Error
-	then   func(call.Response, *model.Error) // if set, it takes the place of member and id
-}
-
-// startAsk asks for a group here; the answer comes after the machine's turn.
-func (s *Shard) startAsk(a groupAsk, g model.GroupID, req call.Request) {
-	s.inner++
-	inner := s.inner | innerRequest
-	s.groupAsks[inner] = a
-	s.gate.RequestGroup(inner, g, req, s.now.Mono.Add(s.cfg.Timing.LeaderWait))
-}
-
-func (a *groupAsk) done(s *Shard) {
-	resp, _ := a.resp.(call.Response)
-	if a.then != nil {
-		a.then(resp, a.err)
-		return
-	}
-	// Only coordinators use the response.
-	if c, ok := a.member.machine.(coordinator); ok && !a.member.gone {
-		c.AskDone(a.member, a.id, resp, a.err)
-		s.touch(a.member)
-	}
-}
 
 // carry takes the change of members that meta wants for a group one step
 // further. Only the leader acts; everyone else follows the raft log.
@@ -82,7 +43,7 @@ func (s *Shard) carry(m *member) {
 			s.note("group %d: not rebuilding the replica on node %s because the quorum needs it; "+
 				"rebuild the node again when the other nodes are back", m.id, c.Add.Node)
 		}
-		s.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, Cancel: true})
+		s.ownCalls.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, Cancel: true})
 		return
 	} else if silent {
 		return // it may have missed a moment
@@ -92,7 +53,7 @@ func (s *Shard) carry(m *member) {
 		// it is told here to begin its new one.
 		if p := s.peers.get(c.Add.Node); p != nil {
 			g := m.r.Group()
-			s.sendHelloWith(p, false, &g)
+			s.handshake.sendHelloWith(p, false, &g)
 		}
 	}
 	if c.Remove == m.r.Self() {
@@ -100,7 +61,7 @@ func (s *Shard) carry(m *member) {
 		if m.transferLeadership() {
 			return
 		}
-		if s.electionCouldChooseWorse(m) {
+		if s.leaders.electionCouldChooseWorse(m) {
 			// A busy group always has proposals in flight. Let them finish, and retry at the next beat.
 			m.r.PauseProposals()
 			return
@@ -114,17 +75,17 @@ func (s *Shard) reportProgress(m *member, c model.Change, progress replica.Progr
 	switch progress {
 	case replica.ChangePending:
 		if s.cfg.Choice.Rare(choice.HandOverInMove) {
-			s.handOver(m)
+			s.leaders.handOver(m)
 		}
 	case replica.ChangeRemoved:
 		m.reportAt = s.now.Mono.Add(reportEvery)
-		s.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, Removed: true})
+		s.ownCalls.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, Removed: true})
 	case replica.ChangeDone:
 		m.reportAt = s.now.Mono.Add(reportEvery)
-		s.askMeta(&call.ReportChange{Group: m.id, Change: c.ID})
+		s.ownCalls.askMeta(&call.ReportChange{Group: m.id, Change: c.ID})
 	case replica.ChangeGivenUp:
 		m.reportAt = s.now.Mono.Add(reportEvery)
-		s.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, GivenUp: true})
+		s.ownCalls.askMeta(&call.ReportChange{Group: m.id, Change: c.ID, GivenUp: true})
 	}
 }
 
@@ -143,7 +104,7 @@ func (s *Shard) expel(m *member) {
 	if i := slices.IndexFunc(g.Replicas, func(r model.Replica) bool { return m.r.IsOut(r.ID) }); i >= 0 {
 		m.reportAt = s.now.Mono.Add(reportEvery)
 		s.cfg.Probe.Hit(probe.ReplicaOut)
-		s.askMeta(&call.ReportOut{Group: m.id, Replica: g.Replicas[i].ID})
+		s.ownCalls.askMeta(&call.ReportOut{Group: m.id, Replica: g.Replicas[i].ID})
 		return
 	}
 	for _, id := range m.r.Members(len(g.Replicas)) {
@@ -203,7 +164,7 @@ func (s *Shard) giveUpStranded(m *member) {
 		return
 	}
 	m.reportAt = s.now.Mono.Add(reportEvery)
-	s.askMeta(&call.ReportChange{Group: m.id, Change: g.Change.ID, GivenUp: true})
+	s.ownCalls.askMeta(&call.ReportChange{Group: m.id, Change: g.Change.ID, GivenUp: true})
 }
 
 // folderBack says that a replica is to be replaced since its node came with another
@@ -239,8 +200,8 @@ func (s *Shard) folderGone(r model.Replica) bool {
 // meetNode makes sure that packets can go to a node of the cluster.
 func (s *Shard) meetNode(n model.Node) {
 	if n.ID == s.cfg.Self {
-		if at := s.selfNode().Address; s.announceAt == model.Never && at != "" && at != n.Address {
-			s.announceAt = s.now.Mono
+		if at := s.selfNode().Address; s.handshake.announceAt == model.Never && at != "" && at != n.Address {
+			s.handshake.announceAt = s.now.Mono
 		}
 		return
 	}
@@ -249,7 +210,7 @@ func (s *Shard) meetNode(n model.Node) {
 		p = s.peers.add(n.ID)
 	}
 	if p.absent && n.Health == model.NodeUp {
-		s.helloAt = s.now.Mono
+		s.handshake.helloAt = s.now.Mono
 	}
 	p.absent = n.Health != model.NodeUp
 	p.hasRack = n.Rack != ""
@@ -258,26 +219,13 @@ func (s *Shard) meetNode(n model.Node) {
 			// The folder known here is no more: get to know the one that is.
 			p.inc = model.Incarnation{}
 			s.heartbeats.update(p, (*liveness.Peer).Restart)
-			s.helloAt = s.now.Mono
+			s.handshake.helloAt = s.now.Mono
 		}
 		p.registered = n.Disk
 	}
 	if p.listed != n.Address {
 		p.listed, p.relisted = n.Address, true
-		s.followListed(p)
-	}
-}
-
-// announce tells meta where this node serves while the catalog has another
-// address for it: it was started at a new one.
-func (s *Shard) announce() {
-	s.announceAt = model.Never
-	self := s.selfNode()
-	for _, n := range s.Nodes() {
-		if n.ID == self.ID && n.Disk == self.Disk && n.Address != self.Address && self.Address != "" {
-			s.announceAt = s.now.Mono.Add(reportEvery)
-			s.askMeta(&call.JoinNode{Node: self.ID, Disk: self.Disk, Address: self.Address})
-		}
+		s.handshake.followListed(p)
 	}
 }
 
@@ -332,44 +280,46 @@ func (s *Shard) Nodes() []*model.Node {
 // catalog's, and one that is not empty: another took its place, by mistake or since it
 // was set aside, and now it is back. Its own catalog may be as old as it is, so it cannot
 // ask. A late packet of a folder that is gone is not heard for that long.
-func (s *Shard) takeBack(p *peer) {
+func (hs *handshake) takeBack(p *peer) {
+	s := hs.s
 	if s.founding == nil || p.empty || p.registered == 0 || p.registered == p.inc.Disk ||
-		s.now.Mono.Sub(p.since) < reachableFor || s.now.Mono < p.joinAt {
+		hs.now.Mono.Sub(p.since) < reachableFor || hs.now.Mono < p.joinAt {
 		return
 	}
 	switch p.cluster {
 	case s.founding.Cluster:
-		s.askJoin(p)
+		hs.askJoin(p)
 	case 0: // it did not say yet
-		p.joinAt = s.now.Mono.Add(reportEvery)
-		s.sendHello(p, true)
+		p.joinAt = hs.now.Mono.Add(reportEvery)
+		hs.sendHello(p, true)
 	}
 }
 
 // letJoin answers a node with an empty folder that is not among the founders: if
 // meta knows the folder already, with its replica of the meta group; else meta
 // is asked to take it in.
-func (s *Shard) letJoin(p *peer) {
-	if s.rejectOlder(p) {
+func (hs *handshake) letJoin(p *peer) {
+	s := hs.s
+	if s.upgrader.rejectOlder(p) {
 		return
 	}
 	cat := s.meta.Catalog()
 	g, _ := cat.Group(model.MetaGroup)
 	if r, ok := g.On(p.node.ID, p.inc.Disk); ok {
 		if r.Joined {
-			s.sendHelloWith(p, false, g)
+			hs.sendHelloWith(p, false, g)
 		}
 		return
 	}
-	s.askJoin(p)
+	hs.askJoin(p)
 }
 
 // askJoin has meta take a peer in, or follow it to the folder that it has now.
-func (s *Shard) askJoin(p *peer) {
-	if s.now.Mono < p.joinAt || s.rejectOlder(p) {
+func (hs *handshake) askJoin(p *peer) {
+	if hs.now.Mono < p.joinAt || hs.s.upgrader.rejectOlder(p) {
 		return
 	}
-	p.joinAt = s.now.Mono.Add(reportEvery)
-	s.cfg.Probe.Hit(probe.NodeJoins)
-	s.askMeta(&call.JoinNode{Node: p.node.ID, Disk: p.inc.Disk, Address: p.node.Address})
+	p.joinAt = hs.now.Mono.Add(reportEvery)
+	hs.cfg.Probe.Hit(probe.NodeJoins)
+	hs.s.ownCalls.askMeta(&call.JoinNode{Node: p.node.ID, Disk: p.inc.Disk, Address: p.node.Address})
 }

@@ -98,7 +98,7 @@ func TestAddressAnnouncementDoesNotUndoARemoval(t *testing.T) {
 	r.cut = func(_, to model.NodeID) bool { return to == removed.id }
 	r.mustAdmin(leader.id, &call.RemoveNode{Node: removed.id})
 	r.until("the removal", func() bool { return !leader.s.inCatalog(removed.id) })
-	removed.s.askMeta(&call.JoinNode{Node: removed.id, Disk: removed.disk, Address: "new address"})
+	removed.s.ownCalls.askMeta(&call.JoinNode{Node: removed.id, Disk: removed.disk, Address: "new address"})
 	removed.step(Tick{})
 	r.run(5 * time.Second)
 	if leader.s.inCatalog(removed.id) {
@@ -120,7 +120,7 @@ func TestDelayedJoinDoesNotUndoARemoval(t *testing.T) {
 	r.cut = func(_, to model.NodeID) bool { return to == removed.id }
 	r.mustAdmin(leader.id, &call.RemoveNode{Node: removed.id})
 	r.until("the removal", func() bool { return !leader.s.inCatalog(removed.id) })
-	member.s.askMeta(&call.JoinNode{Node: removed.id, Disk: removed.disk})
+	member.s.ownCalls.askMeta(&call.JoinNode{Node: removed.id, Disk: removed.disk})
 	member.step(Tick{})
 	r.run(5 * time.Second)
 	if leader.s.inCatalog(removed.id) {

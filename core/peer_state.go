@@ -120,7 +120,7 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	s := p.s
 	peer := s.peers.get(n.ID)
 	if peer == nil {
-		return n.ID == s.cfg.Self, s.diskLow
+		return n.ID == s.cfg.Self, s.disks.diskLow
 	}
 	heard, limit := peer.liveness.HeardAt(), max(silenceLimit, 4*s.cfg.Timing.Election)
 	if n.Health == model.NodeUp {
@@ -130,15 +130,6 @@ func (p *placement) probe(n *model.Node) (up, full bool) {
 	}
 	isConnected := !peer.isClosed() && s.peers.whyUnusable(peer) == ""
 	return isConnected && !peer.stopping && s.heard.Sub(heard) < limit, peer.diskLow || s.avoids(n.ID)
-}
-
-// lowDisk says that a node's disk is nearly full, as far as is known here.
-func (s *Shard) lowDisk(n model.NodeID) bool {
-	if n == s.cfg.Self {
-		return s.diskLow
-	}
-	p := s.peers.get(n)
-	return p != nil && p.diskLow && s.peers.reachable(p)
 }
 
 // hasWrongClock reports whether a node's clock differs from the median. This node's counts only after its logs have

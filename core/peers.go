@@ -19,7 +19,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
-	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
@@ -153,50 +152,8 @@ func (h *header) Code(c *wire.Codec) {
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
-		low: s.diskLow, stopping: s.stopping || s.journal.disk.Hangs, room: s.space.Room(),
-		version: s.upgrade.Directory().InUse}
-}
-
-// hello introduces a node: its incarnation is in the header.
-type hello struct {
-	answer   bool // please answer
-	peers    uint64
-	address  string
-	backs    uint64         // empty: the cluster this node would found; 0: none yet
-	founding *meta.Founding // nil: my folder is empty
-	join     *model.Group   // the meta group, for one that was let join,
-	version  uint64         // as of this version of the catalog
-
-	versions upgrade.Advertisement // zero: a version 1 release
-}
-
-func (h *hello) Code(c *wire.Codec) {
-	c.Bool(&h.answer)
-	wire.Uint(c, &h.peers)
-	wire.String(c, &h.address)
-	wire.Uint(c, &h.backs)
-	founded := h.founding != nil
-	c.Bool(&founded)
-	if founded {
-		if c.Decoding {
-			h.founding = &meta.Founding{}
-		}
-		h.founding.Code(c)
-	}
-	join := h.join != nil
-	c.Bool(&join)
-	if join {
-		if c.Decoding {
-			h.join = &model.Group{}
-		}
-		meta.CodeGroup(c, h.join)
-		wire.Uint(c, &h.version)
-	}
-	// A version 1 node handles the hello and then stops at this unknown item.
-	if c.Decoding && len(c.Buf) > 0 && c.Buf[0] == itemVersions || h.versions.Supported > compat.V1 {
-		wire.Uint(c, new(itemVersions))
-		h.versions.Code(c)
-	}
+		low: s.disks.diskLow, stopping: s.stopping || s.journal.disk.Hangs, room: s.disks.space.Room(),
+		version: s.upgrader.upgrade.Directory().InUse}
 }
 
 func (ps *peerSet) find(n model.NodeID) (int, bool) {
@@ -306,80 +263,6 @@ func (ps *peerSet) putRaft(p *peer, g model.GroupID, m *pb.Message) {
 	}
 }
 
-// hello goes to every peer not known yet, and to all from an empty node until it is
-// part of a cluster, and from one that was started until it knows a leader: it may be
-// here with a folder whose replicas were replaced, so that nobody sends to it. One that
-// shares no group with this node has nothing to say by itself, and is asked in time to
-// count as reachable.
-func (s *Shard) hello() {
-	s.helloAt = model.Never
-	lost := !s.Ready()
-	for _, p := range s.peers.all {
-		s.followListed(p)
-		// One whose stream was lost may have nothing to say by itself, and is
-		// passed over by the gateway until it is heard.
-		known := p.inc.Boot != 0 && !p.isClosed()
-		due, next := !known && (!p.later || p.node.Address != "") || lost, helloInterval
-		if known && !lost {
-			due, next = !p.liveness.HeardWithin(s.now.Mono, reachableFor/2), reachableFor/4
-			due = due || p.versions.Prepared < s.upgrade.Advertisement().Prepared
-			// Only a hello says that these have ended, and hellos can be lost or reordered.
-			due = due || s.fitness.unfit || s.unfit(p.node.ID) || p.empty
-		}
-		if due && p.absent && !lost {
-			// The metadata leader's heartbeats find it when it returns.
-			if s.now.Mono < p.probeAt {
-				s.helloAt = min(s.helloAt, p.probeAt)
-				continue
-			}
-			p.probeAt = s.now.Mono.Add(bootstrapWait / 2) // before a wiped founder creates another cluster
-		}
-		if due {
-			s.sendHello(p, true)
-		}
-		if due || known {
-			s.helloAt = min(s.helloAt, s.now.Mono.Add(next))
-		}
-	}
-	if s.founding == nil {
-		s.maybeFound()
-	}
-}
-
-func (s *Shard) sendHello(p *peer, answer bool) { s.sendHelloWith(p, answer, nil) }
-
-func (s *Shard) sendHelloWith(p *peer, answer bool, join *model.Group) {
-	c := wire.NewSplit()
-	head := s.helloHeader()
-	head.Code(&c)
-	s.putHello(&c, p, answer, join)
-	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
-}
-
-func (s *Shard) helloHeader() header {
-	head := s.header(model.Incarnation{})
-	head.version = compat.V1 // every release reads hellos
-	return head
-}
-
-func (s *Shard) putHello(c *wire.Codec, p *peer, answer bool, join *model.Group) {
-	item(c, itemHello)
-	h := hello{answer: answer, peers: s.peers.hash(), address: s.selfNode().Address, backs: s.backs,
-		founding: s.founding, join: join, versions: s.upgrade.Advertisement()}
-	h.versions.NoStore = s.fitness.noStore
-	if join != nil {
-		h.version = s.meta.Catalog().Version()
-	} else if s.placement.active() && p.cluster == s.founding.Cluster && !p.isClosed() {
-		// A member reads only the cluster's id and version. All pairs of nodes exchange hellos, so
-		// listing the founders would make each node's traffic quadratic. No receiver can adopt
-		// the shortened founding, because it names only the sender. A peer whose connection broke may
-		// have been wiped, and needs the list to notice that it belongs here.
-		h.founding = new(*s.founding)
-		h.founding.Nodes = []model.Node{s.selfNode()}
-	}
-	h.Code(c)
-}
-
 // hash is of the configured names: nodes that disagree must not found together.
 func (ps *peerSet) hash() uint64 {
 	names := []model.NodeID{ps.cfg.Self}
@@ -415,7 +298,7 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	var h header
 	h.Code(c)
 	p := s.peers.get(from)
-	if s.peers.rejectNewer(p, cmp.Or(c.Err, s.supports(h.version))) || c.Err != nil ||
+	if s.peers.rejectNewer(p, cmp.Or(c.Err, s.upgrader.supports(h.version))) || c.Err != nil ||
 		h.from.Boot == 0 || h.from.Disk == 0 {
 		return
 	}
@@ -428,33 +311,33 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 		recoveryHost{gateHost{s}}.tellLost(p, h.from, c)
 		return
 	}
-	if s.lives.Find(h.from.Disk).Beats(h.from, h.base) {
-		s.tellSetBack(p, h.from)
+	if s.fencing.lives.Find(h.from.Disk).Beats(h.from, h.base) {
+		s.fencing.tellSetBack(p, h.from)
 		return
 	}
 	if !s.incarnation(p, h.from) {
 		return
 	}
-	s.remember(&h)
+	s.fencing.remember(&h)
 	delayed := p.link.delay.Observe(s.now.Mono, h.wall)
 	s.heartbeats.heard(p)
 	if !s.peers.outdatedStatus(p, &h) {
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
 		p.room = cmp.Or(h.room, p.room) // a hello states none
 	}
-	s.takeBack(p)
-	s.relayAddress(p)
+	s.handshake.takeBack(p)
+	s.handshake.relayAddress(p)
 	if h.to != s.self && h.to != (model.Incarnation{}) {
 		s.cfg.Probe.Hit(probe.FormerLife)
-		s.sendHello(p, false) // it speaks to a former life of this node
+		s.handshake.sendHello(p, false) // it speaks to a former life of this node
 		return
 	}
 	if s.founding == nil && h.version > p.packetVersion {
 		s.peers.flushLink(p) // an unfinished packet has the older header
 		p.packetVersion = h.version
 	}
-	if s.founding != nil && !s.useVersion(h.version) {
-		s.sendHello(p, true) // the response shows whether this node's own cluster was upgraded
+	if s.founding != nil && !s.upgrader.useVersion(h.version) {
+		s.handshake.sendHello(p, true) // the response shows whether this node's own cluster was upgraded
 		return
 	}
 	for len(c.Buf) > 0 {
@@ -523,7 +406,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 	case itemHello:
 		var h hello
 		if h.Code(c); c.Err == nil {
-			s.helloed(p, &h)
+			s.handshake.helloed(p, &h)
 		}
 	case itemRaft:
 		var g model.GroupID
@@ -553,7 +436,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 	case itemSetBack:
 		var l boots.Life
 		if l.Code(c); c.Err == nil {
-			s.toldSetBack(p, &l)
+			s.fencing.toldSetBack(p, &l)
 		}
 	case itemRemoved:
 		var version uint64
@@ -603,7 +486,7 @@ func (s *Shard) takeRaft(p *peer, g model.GroupID, m replica.Message) {
 	}
 	mb := s.byGroup[g]
 	if mb != nil && uint64(mb.r.Self()) == m.GetTo() && mb.r.From(m.GetFrom(), p.node.ID, p.inc.Disk) &&
-		!s.overfull(mb, m.Message) {
+		!s.disks.overfull(mb, m.Message) {
 		mb.r.Step(m.Message)
 	}
 }
@@ -612,7 +495,7 @@ func (s *Shard) peerDown(n model.NodeID) {
 	if p := s.peers.get(n); p != nil {
 		s.heartbeats.update(p, (*liveness.Peer).Close)
 		p.link.Reset()
-		s.helloAt = min(s.helloAt, s.now.Mono.Add(helloInterval))
+		s.handshake.helloAt = min(s.handshake.helloAt, s.now.Mono.Add(helloInterval))
 	}
 	s.abandonTraffic(n)
 }
@@ -624,7 +507,7 @@ func (s *Shard) abandonTraffic(n model.NodeID) {
 		if m.copying != nil && m.copying.from == n {
 			m.copying.retryAt = s.now.Mono.Add(helloInterval)
 		}
-		s.plan(m)
+		s.runQueue.plan(m)
 	}
 	s.gate.PeerDown(n)
 }
@@ -636,7 +519,7 @@ func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Reque
 	}
 	p := s.peers.get(to)
 	if a, ok := req.(*call.Append); ok && s.peers.congested(p, len(a.Batch)) {
-		s.answered(ask, to, nil, s.peers.linkThrottled(to))
+		s.ownCalls.answered(ask, to, nil, s.peers.linkThrottled(to))
 		return
 	}
 	s.peers.request(p, ask, g, req)

@@ -67,7 +67,8 @@ func (p *placement) tick() {
 	p.reconciler.Observe(now, s.Catalog())
 	if now >= p.reportAt && !p.reporting {
 		p.reporting, p.reportAt = true, now.Add(reconcile.ReportInterval)
-		s.startAsk(groupAsk{then: func(call.Response, *model.Error) { p.reporting = false }}, model.MetaGroup, p.report())
+		done := func(call.Response, *model.Error) { p.reporting = false }
+		s.ownCalls.startAsk(groupAsk{then: done}, model.MetaGroup, p.report())
 	}
 	if m.Leading() {
 		p.propose(m, p.reconciler.Next(p.probe))
@@ -77,7 +78,7 @@ func (p *placement) tick() {
 }
 
 func (p *placement) spareBytes() uint64 {
-	free := p.s.space.Free()
+	free := p.s.disks.space.Free()
 	return free - min(free, p.s.cfg.Limits.FreeHigh)
 }
 
@@ -123,7 +124,7 @@ func (p *placement) propose(m *member, cmd *call.Reconcile) {
 	p.movesStarted += uint64(len(cmd.Moves))
 	p.s.calls.lastRef++
 	m.machine.Handle(m, p.s.calls.lastRef, cmd)
-	p.s.touch(m)
+	p.s.runQueue.touch(m)
 }
 
 // intercept sees each request to the metadata group first, and reports whether it has responded.

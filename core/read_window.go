@@ -63,7 +63,7 @@ func (ct *callTable) advanceReadWindow(p *peer) {
 			used += int(o.read.MaxBytes)
 			w.repeating = append(w.repeating, ref)
 			o.member.machine.Handle(o.member, ref, o.read)
-			ct.s.touch(o.member)
+			ct.s.runQueue.touch(o.member)
 		}
 	}
 }

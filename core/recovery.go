@@ -74,7 +74,7 @@ func (h recoveryHost) Peers() (names []model.NodeID) {
 func (h recoveryHost) Connect(n model.Node) time.Duration {
 	s := h.s
 	if p := s.peers.get(n.ID); p == nil || p.node.Address == "" {
-		s.peerFound(n)
+		s.handshake.peerFound(n)
 	}
 	if p := s.peers.get(n.ID); p != nil {
 		return s.now.Mono.Sub(max(p.addedAt, s.started))
@@ -87,8 +87,8 @@ func (h recoveryHost) Ask(n model.NodeID, id uint64, req call.Request) {
 }
 
 func (h recoveryHost) UseVersion(v compat.Version) bool {
-	h.s.prepareUpgrade(v)
-	return h.s.useVersion(v)
+	h.s.upgrader.prepareUpgrade(v)
+	return h.s.upgrader.useVersion(v)
 }
 
 func (h recoveryHost) Damaged() (ranges []call.DamagedRange) {
@@ -101,7 +101,7 @@ func (h recoveryHost) Damaged() (ranges []call.DamagedRange) {
 func (h recoveryHost) Verify(g model.GroupID) bool { return h.s.reader.verifyReplica(h.s.byGroup[g]) }
 
 func (h recoveryHost) Propose(command call.Request, done func(call.Response, *model.Error)) {
-	h.s.startAsk(groupAsk{then: done}, model.MetaGroup, command)
+	h.s.ownCalls.startAsk(groupAsk{then: done}, model.MetaGroup, command)
 }
 
 func (h recoveryHost) Replica(g model.GroupID) recovery.Replica {
@@ -182,7 +182,7 @@ func (h recoveryHost) tellLost(p *peer, to model.Incarnation, items *wire.Codec)
 		items.Buf = items.Buf[1:]
 		greeting.Code(items)
 		if items.Err == nil {
-			s.setAddress(p, greeting.address)
+			s.handshake.setAddress(p, greeting.address)
 		}
 	}
 	var c wire.Codec

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -54,14 +52,14 @@ func (s *Shard) tellRemoved(p *peer) {
 
 // toldRemoved ends this node for good, if it is so.
 func (s *Shard) toldRemoved(p *peer, version uint64) {
-	known := s.seen
+	known := s.follower.seen
 	if s.inCatalog(s.cfg.Self) {
 		known = max(known, s.meta.Catalog().Version())
 	}
 	if s.founding == nil || version <= known {
 		return
 	}
-	if s.now.Mono < s.joiningUntil {
+	if s.now.Mono < s.bootstrap.joiningUntil {
 		// A member with an old catalog can admit an empty node that was since removed, while the
 		// other members add it again. If the removal stands, the next hello repeats the notice.
 		return
@@ -76,57 +74,6 @@ func (s *Shard) toldRemoved(p *peer, version uint64) {
 
 // RemovedCause begins the cause of a Refuse when nothing is wrong with the folder.
 const RemovedCause = "this node was removed from the cluster"
-
-// remember takes up what a packet says of its sender's folder.
-func (s *Shard) remember(h *header) {
-	l := s.lives.Find(h.from.Disk)
-	if l == nil {
-		if s.forgetLives(); len(s.lives) >= boots.MaxUnused+2*len(s.peers.all) {
-			return
-		}
-		l = s.lives.Add(h.from.Disk)
-	}
-	s.livesAt = l.Observe(h.from.Boot, h.durable, s.now.Mono, s.livesAt)
-}
-
-// forgetLives drops folders that no node has any more.
-func (s *Shard) forgetLives() {
-	inUse := map[model.DiskID]bool{}
-	for _, p := range s.peers.all {
-		inUse[p.inc.Disk], inUse[p.registered] = true, true
-	}
-	for _, n := range s.Nodes() {
-		inUse[n.Disk] = true
-	}
-	s.lives.Retain(inUse)
-}
-
-// tellSetBack answers a folder that is an old copy, or the delayed packet of an
-// earlier life, which then nobody hears.
-func (s *Shard) tellSetBack(p *peer, to model.Incarnation) {
-	if s.now.Mono < p.toldAt {
-		return
-	}
-	p.toldAt = s.now.Mono.Add(helloInterval)
-	s.cfg.Probe.Hit(probe.SetBackTold)
-	var c wire.Codec
-	head := s.header(to)
-	head.version = compat.V1 // the copy may predate an upgrade
-	head.Code(&c)
-	item(&c, itemSetBack)
-	s.lives.Find(to.Disk).Code(&c)
-	s.emit(Send{To: p.node.ID, Data: c.Sealed(), Control: true})
-}
-
-// toldSetBack ends this node: it has promised what it no longer knows of.
-func (s *Shard) toldSetBack(p *peer, l *boots.Life) {
-	if !l.Beats(s.self, s.journal.base) {
-		return
-	}
-	s.cfg.Probe.Hit(probe.SetBackHeard)
-	s.refused = fmt.Sprintf("node %s has seen a later state of this data directory (%v; this is boot %d with %d): "+
-		"it was restored from an old copy, and later writes are missing", p.node.ID, l, s.self.Starts(), s.journal.base)
-}
 
 // A node that has lost its data directory and is configured without peers creates a cluster of its
 // own if its old cluster does not reach it first. Clients of the old cluster could then publish to

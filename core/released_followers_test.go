@@ -54,7 +54,7 @@ func TestLeadersSatisfyReleasedFollowers(t *testing.T) {
 		if i%200 == 0 {
 			r.publish("n1", "orders", "m")
 		}
-		r.nodes[leader].s.touch(r.nodes[leader].s.byGroup[firstPartition])
+		r.nodes[leader].s.runQueue.touch(r.nodes[leader].s.byGroup[firstPartition])
 		r.nodes[leader].step(Request{ID: i, Call: &call.GetCluster{}, Deadline: model.Never})
 		r.run(50 * time.Millisecond)
 		for id, f := range followers {

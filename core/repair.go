@@ -164,6 +164,6 @@ func (sr *segmentReader) endRead(ev *ReadDone) {
 	case r.purpose == readForRecheck: // readDone has noted any damage
 	case !r.member.gone:
 		r.member.machine.ReadDone(r.member, r.id, ev.Data, ev.Err)
-		sr.s.touch(r.member)
+		sr.s.runQueue.touch(r.member)
 	}
 }

@@ -39,10 +39,10 @@ func (m *member) Scheduling() *nodelimit.Scheduling { return &m.s.scheduling }
 
 // AskThen implements group.Host.
 func (m *member) AskThen(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
-	m.s.startAsk(groupAsk{then: func(resp call.Response, err *model.Error) {
+	m.s.ownCalls.startAsk(groupAsk{then: func(resp call.Response, err *model.Error) {
 		if !m.gone {
 			then(resp, err)
-			m.s.touch(m)
+			m.s.runQueue.touch(m)
 		}
 	}}, g, req)
 }

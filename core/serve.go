@@ -91,7 +91,7 @@ func (s *Shard) remoteResponse(p *peer, c *wire.Codec) {
 		}
 		resp = r
 	}
-	s.answered(ask, p.node.ID, resp, err)
+	s.ownCalls.answered(ask, p.node.ID, resp, err)
 }
 
 // deliver hands a request to a group here; a group that is not here has no leader here either.
@@ -144,7 +144,7 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 		return
 	}
 	if a, ok := req.(*call.Append); ok && m.r.Leading() && !m.isRetry(a) { // else another may have room
-		if err := cmp.Or(ct.s.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
+		if err := cmp.Or(ct.s.disks.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
 			ct.replyOrigin(o, nil, err)
 			return
 		}
@@ -172,7 +172,7 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 	ct.refs[ct.lastRef] = o
 	ct.asked[askKey{o.node, o.ask}] = ct.lastRef
 	m.machine.Handle(m, ct.lastRef, req)
-	ct.s.touch(m)
+	ct.s.runQueue.touch(m)
 }
 
 // transfer hands a group's leadership to its replica on a node.
@@ -256,12 +256,12 @@ func (ct *callTable) withdrawn(k askKey) {
 	o := ct.refs[ref]
 	ct.forgetRef(ref, o)
 	o.member.machine.Cancel(o.member, ref)
-	ct.s.touch(o.member)
+	ct.s.runQueue.touch(o.member)
 }
 
 func (ct *callTable) replyOrigin(o origin, resp call.Response, err *model.Error) {
 	if o.node == ct.cfg.Self {
-		ct.s.answered(o.ask, ct.cfg.Self, resp, err)
+		ct.s.ownCalls.answered(o.ask, ct.cfg.Self, resp, err)
 		return
 	}
 	ct.s.peers.respond(o.node, o.ask, resp, err)
@@ -332,21 +332,4 @@ func (w *window) take(id uint64) bool {
 	}
 	w.bits[id%windowIDs/64] |= bit
 	return true
-}
-
-// answered routes an answer to whoever asked here: the gateway, or a copy under way.
-func (s *Shard) answered(ask uint64, from model.NodeID, resp call.Response, err *model.Error) {
-	if ask&fetchAsk == fetchAsk {
-		s.reader.fetched(ask, resp, err)
-		return
-	}
-	if ask&recoveryAsk == recoveryAsk {
-		s.recovery.Answer(ask&^recoveryAsk, resp, err)
-		return
-	}
-	if ask&copyAsk != 0 {
-		s.copier.copied(ask, resp, err)
-		return
-	}
-	s.answers = append(s.answers, answer{ask, from, resp, err})
 }

@@ -1,29 +1,23 @@
 package core
 
 import (
-	"container/heap"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/catchup"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/recovery"
 	"github.com/tapedeck/tapedeck/core/internal/stall"
-	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
@@ -42,74 +36,50 @@ type Shard struct {
 	self model.Incarnation
 	rng  uint64
 
-	founding *meta.Founding // nil: this folder is not part of a cluster yet
-	foundSeq uint64         // journal sequence of the founding, while under way
-	backs    uint64         // the cluster this node would found with all its peers; 0: some are missing
-	meta     *meta.Machine
-	version  uint64 // catalog version last looked at
-	seen     uint64 // newest catalog version that replicas were created or dropped by
-	inner    uint64 // requests this shard has made of its own gateway
+	founding  *meta.Founding // nil: this folder is not part of a cluster yet
+	meta      *meta.Machine
+	bootstrap bootstrap
+	follower  catalogFollower
+	ownCalls  ownCalls
 
-	catalogWasBehind bool // followGroups skipped a change, so the next one follows all groups
-
-	groupAsks map[uint64]groupAsk // those made for groups here, by request
-	askDone   []groupAsk          // answered ones, on their way back
-
-	members []*member              // by group id
-	leaving map[model.GroupID]bool // partitions dropped here, not yet durably
-	byGroup map[model.GroupID]*member
-	dirty   []*member
-	dirtied []*member // where dirty begins again
-	alarms  alarms
+	members  []*member // by group id
+	byGroup  map[model.GroupID]*member
+	runQueue runQueue
 	// heard: whatever arrived until then has been taken up. Groups' clocks run by it.
 	heard      model.Mono
-	elections  nodelimit.Campaigns[*member]
 	beatAt     model.Mono // Never until the node is in a cluster
 	leaders    leaders
 	heartbeats heartbeats
-	handOvers  int // to preferred leaders, in this beat
 
-	peers   peerSet
-	in      wire.Codec // the packet being read; kept for its room
-	helloAt model.Mono
-	// When meta is told that this node serves elsewhere than the catalog says.
-	announceAt model.Mono
-	// joiningUntil is how long a node that has just joined ignores notices of its removal.
-	joiningUntil model.Mono
+	peers     peerSet
+	in        wire.Codec // the packet being read; kept for its room
+	handshake handshake
 
-	floorWait  *floorWait // nil unless the start is held back
-	upgrade    upgrade.State
-	finalizeAt model.Mono // the earliest next proposal of SetClusterVersion
+	floorWait *floorWait // nil unless the start is held back
+	upgrader  upgrader
 
 	gate    *gateway.Gateway
 	work    *work.Queue
 	tiering tiering
-	answers []answer
 	calls   callTable
 
 	placement placement
 	catchUp   *catchup.Tracker
 	clock     wallClock
 
-	lives   boots.Lives
-	livesAt model.Mono // when they go to the journal
-	refused string     // why this folder must not be used any more; "": it may
+	fencing fencing
+	refused string // why this folder must not be used any more; "": it may
 
 	journal      journalState
 	checkpointer checkpointer
 	reader       segmentReader
 	copier       copier
 	recent       nodelimit.Cache
-	space        diskspace.Budget
-	diskLow      bool // as last logged
+	disks        diskGuard
 	fitness      fitness
 	stopping     bool // for good, soon
-	behind       bool // with writing segments
 
-	onlyBulkBehind bool // see SegmentsBehind
-
-	woken   model.Mono // last Wake emitted
-	touched []model.GroupID
+	woken model.Mono // last Wake emitted
 }
 
 // env is what the shard shares with its parts: its settings, and the time and effects of the step.
@@ -130,26 +100,24 @@ func (e *env) info(format string, args ...any)     { e.log(NoteInfo, format, arg
 func (e *env) note(format string, args ...any)     { e.log(NoteWarn, format, args...) }
 func (e *env) logError(format string, args ...any) { e.log(NoteError, format, args...) }
 
-// answer is a group's answer on its way to this node's own gateway.
-type answer struct {
-	ask  uint64
-	from model.NodeID
-	resp call.Response
-	err  *model.Error
-}
-
 // New makes a shard that waits for its Start event.
 func New(cfg Config) *Shard {
 	cfg = cfg.WithDefaults()
-	s := &Shard{env: env{cfg: cfg}, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never,
-		helloAt: model.Never, announceAt: model.Never, livesAt: model.Never,
-		groupAsks: map[uint64]groupAsk{}, leaving: map[model.GroupID]bool{}}
+	s := &Shard{env: env{cfg: cfg}, rng: cfg.Seed, byGroup: map[model.GroupID]*member{}, beatAt: model.Never}
 	e := &s.env
+	s.bootstrap = bootstrap{env: e, s: s}
+	s.handshake = handshake{env: e, s: s, helloAt: model.Never, announceAt: model.Never}
+	s.follower = catalogFollower{env: e, s: s, leaving: map[model.GroupID]bool{}}
+	s.ownCalls = ownCalls{env: e, s: s, groupAsks: map[uint64]groupAsk{}}
+	s.runQueue = runQueue{env: e, s: s}
+	s.upgrader = upgrader{env: e, s: s}
+	s.fencing = fencing{env: e, s: s, livesAt: model.Never}
+	s.disks = diskGuard{env: e, s: s}
 	s.clock.env, s.clock.peers = e, &s.peers
 	s.peers = peerSet{env: e, local: s, heartbeats: &s.heartbeats, tellAt: model.Never}
 	s.heartbeats = heartbeats{env: e, s: s, checkAt: model.Never}
-	s.leaders.s = s
-	s.journal = journalState{env: e, space: &s.space, upgrade: &s.upgrade,
+	s.leaders = leaders{env: e, s: s}
+	s.journal = journalState{env: e, space: &s.disks.space, upgrade: &s.upgrader.upgrade,
 		markAt: model.Never, disk: stall.Disk{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
 	s.checkpointer = checkpointer{env: e, s: s, dueAt: model.Never}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
@@ -164,7 +132,7 @@ func New(cfg Config) *Shard {
 	s.scheduling.Windows.Limit = cfg.Limits.NodeScheduleBytes
 	s.scheduling.Reads.Limit = cfg.Limits.BackgroundReads
 	s.scheduling.Transfers.Limit = cfg.Limits.TransferBytes
-	s.space = diskspace.New(cfg.Limits.FreeLow, cfg.Limits.FreeHigh)
+	s.disks.space = diskspace.New(cfg.Limits.FreeLow, cfg.Limits.FreeHigh)
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
@@ -190,7 +158,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	s.now = now
 	clear(s.effects)
 	s.effects = s.effects[:0]
-	s.touched = s.touched[:0]
+	s.runQueue.touched = s.runQueue.touched[:0]
 	s.work.BeginStep()
 	if s.refused != "" {
 		return nil
@@ -214,7 +182,7 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 	case VerifiedPacket:
 		s.verifiedPacket(ev.From, ev.Data)
 	case PeerFound:
-		s.peerFound(ev.Node)
+		s.handshake.peerFound(ev.Node)
 	case PeerDown:
 		s.peerDown(ev.Peer)
 	case PeerResponds:
@@ -225,16 +193,16 @@ func (s *Shard) Step(now model.Instant, ev Event) []Effect {
 		s.copier.segmentDone(ev)
 	case CheckpointDone:
 		if s.checkpointer.done(ev) {
-			s.makeRoom()
+			s.disks.makeRoom()
 		}
 	case SegmentsBehind:
-		s.behind, s.onlyBulkBehind = ev.Behind, ev.OnlyBulk
+		s.disks.behind, s.disks.onlyBulkBehind = ev.Behind, ev.OnlyBulk
 	case Stopping:
 		s.stop()
 	case KeysReleased:
 		s.kafkaLeaders.HandOver(ev.Leaders)
 	case DiskSpace:
-		s.diskSpace(ev)
+		s.disks.diskSpace(ev)
 	case Claimed:
 		s.claimed(ev)
 	case ReadDone:
@@ -293,8 +261,8 @@ func (s *Shard) endStep() []Effect {
 func (s *Shard) settle() {
 	for {
 		switch {
-		case len(s.dirty) > 0:
-			m := takeNext(&s.dirty, s.cfg.Choice.Rare(choice.GroupsReversed))
+		case len(s.runQueue.dirty) > 0:
+			m := takeNext(&s.runQueue.dirty, s.cfg.Choice.Rare(choice.GroupsReversed))
 			m.dirty = false
 			if m.gone {
 				continue
@@ -305,40 +273,27 @@ func (s *Shard) settle() {
 			m.settleReset()
 			m.incoming.dropIgnored(m)
 			if s.stopping {
-				s.bequeath(m)
+				s.leaders.bequeath(m)
 			}
 			s.recent.Recount(&m.recent)
 			m.publishBounds()
-			s.touched = append(s.touched, m.id)
-			s.plan(m)
-		case s.campaign():
-		case s.catalogMoved():
-		case len(s.askDone) > 0:
-			a := s.askDone[0]
-			s.askDone = s.askDone[1:]
+			s.runQueue.touched = append(s.runQueue.touched, m.id)
+			s.runQueue.plan(m)
+		case s.runQueue.campaign():
+		case s.follower.catalogMoved():
+		case len(s.ownCalls.askDone) > 0:
+			a := s.ownCalls.askDone[0]
+			s.ownCalls.askDone = s.ownCalls.askDone[1:]
 			a.done(s)
-		case len(s.answers) > 0:
-			a := takeNext(&s.answers, s.cfg.Choice.Rare(choice.AnswersReversed))
+		case len(s.ownCalls.answers) > 0:
+			a := takeNext(&s.ownCalls.answers, s.cfg.Choice.Rare(choice.AnswersReversed))
 			s.gate.Answer(a.ask, a.from, a.resp, a.err)
 		case s.watermarks.Wake():
 		default:
-			s.dirty, s.askDone = s.dirtied[:0], nil
+			s.runQueue.dirty, s.ownCalls.askDone = s.runQueue.dirtied[:0], nil
 			return
 		}
 	}
-}
-
-// campaign begins the next campaign if there may be one more.
-func (s *Shard) campaign() bool {
-	m, ok := s.elections.Next(func(m *member) bool { return m.gone || !m.r.Campaigns() })
-	if !ok {
-		return false
-	}
-	if m.runs = false; !m.gone && m.r.Campaign() && s.peers.mostAreThere(m) {
-		s.elections.Running = append(s.elections.Running, m)
-	}
-	s.plan(m)
-	return true
 }
 
 // takeNext takes the first of a list, or the last: their order promises nothing.
@@ -354,19 +309,6 @@ func takeNext[T any](list *[]T, last bool) T {
 	(*list)[0] = none
 	*list = (*list)[1:]
 	return v
-}
-
-// catalogMoved follows meta: groups to create and drop here, then everyone who
-// waits for news.
-func (s *Shard) catalogMoved() bool {
-	if s.meta == nil || s.meta.Catalog().Version() == s.version {
-		return false
-	}
-	s.version = s.meta.Catalog().Version()
-	s.followDiff(s.meta.TakeDiff())
-	recoveryHost{gateHost{s}}.followCatalog()
-	s.gate.CatalogChanged()
-	return true
 }
 
 // tick carries out everything whose moment has come.
@@ -385,44 +327,6 @@ func (s *Shard) tickHeartbeats() {
 	}
 }
 
-// tickAlarms ticks the members whose alarm is due.
-func (s *Shard) tickAlarms() {
-	now := s.now.Mono
-	for len(s.alarms) > 0 && s.alarms[0].at <= s.heard {
-		a := heap.Pop(&s.alarms).(alarm)
-		m := a.member
-		if m.gone || m.alarm != a.at {
-			continue
-		}
-		m.alarm = model.Never
-		if m.r.Tick(s.heard, s.heartbeats.leaderHeard(m)) && !m.runs {
-			m.runs, s.elections.Waiting = true, append(s.elections.Waiting, m)
-		}
-		s.giveUpStranded(m)
-		if now >= m.wakeAt {
-			m.wakeAt = model.Never
-			m.machine.Tick(m)
-			s.touch(m)
-		}
-		if m.copying != nil && now >= m.copying.retryAt {
-			s.cfg.Probe.Hit(probe.CopyTriedAgain)
-			s.copier.copyMore(m)
-		}
-		s.plan(m)
-	}
-}
-
-// nextAlarm returns the earliest alarm of a member, and discards the outdated ones before it.
-func (s *Shard) nextAlarm() model.Mono {
-	for len(s.alarms) > 0 && (s.alarms[0].member.gone || s.alarms[0].member.alarm != s.alarms[0].at) {
-		heap.Pop(&s.alarms) // overtaken by a later plan
-	}
-	if len(s.alarms) == 0 {
-		return model.Never
-	}
-	return s.alarms[0].at
-}
-
 func (s *Shard) advanceReadWindows() {
 	for _, p := range s.peers.all {
 		s.calls.advanceReadWindow(p)
@@ -434,66 +338,11 @@ func (s *Shard) advanceReadWindows() {
 func (s *Shard) beat() {
 	intervals := 1 + int(s.now.Mono.Sub(s.beatAt)/s.cfg.Timing.Heartbeat)
 	s.beatAt = s.now.Mono.Add(s.cfg.Timing.Heartbeat)
-	s.handOvers = 0
+	s.leaders.handOvers = 0
 	s.heartbeats.checkLinks()
 	s.heartbeats.send()
 	s.clock.compare()
 	s.leaders.beat(intervals)
-}
-
-// handOver hands leadership to any replica.
-func (s *Shard) handOver(m *member) {
-	rs := m.r.Group().Replicas
-	m.r.TransferTo(rs[s.random()%uint64(len(rs))].ID)
-}
-
-// balanceAfter is how long a replica leads before it hands over to the preferred
-// leader: long enough that a node that comes and goes does not drag leadership along.
-const balanceAfter = 10 * time.Second
-
-// maxHandOvers is how many groups do so in one beat: each costs an election, and a node
-// that comes back may be the preferred leader of hundreds.
-const maxHandOvers = 8
-
-// balance hands leadership to the replica that placement prefers, once that is
-// caught up and nothing is under way here.
-func (s *Shard) balance(m *member) {
-	preferred, after := s.preferred(m)
-	if preferred == m.r.Self() {
-		return
-	}
-	// A transfer between nodes that are behind with their work would only add to it.
-	if node, _ := m.r.NodeOf(uint64(preferred)); s.peers.isLate(node) && !s.diskLow {
-		return
-	}
-	if s.handOvers < maxHandOvers && m.r.Leading() && s.now.Mono.Sub(max(m.r.LeadsSince(), m.balanced)) >= after {
-		m.balanced = s.now.Mono
-		if m.r.TransferTo(preferred) {
-			s.handOvers++
-		} else if m.id != model.MetaGroup && !m.retriesTransfer && s.placement.active() && m.r.InSync(preferred) {
-			// A busy group always has proposals in flight. Let them finish, and retry at the next beat.
-			m.r.PauseProposals()
-			m.balanced, m.retriesTransfer = 0, true
-			return
-		}
-		m.retriesTransfer = false
-	}
-}
-
-// plan sets a member's alarm to the earliest of what it waits for.
-func (s *Shard) plan(m *member) {
-	if m.gone {
-		return
-	}
-	at := min(s.heartbeats.electionDeadline(m), m.wakeAt)
-	if m.copying != nil {
-		at = min(at, m.copying.retryAt)
-	}
-	if at < m.alarm {
-		m.alarm = at
-		s.alarms = append(s.alarms, alarm{at, m})
-		heap.Fix(&s.alarms, len(s.alarms)-1) // Push would allocate
-	}
 }
 
 // wake asks for a Tick at the next moment that matters.
@@ -510,15 +359,6 @@ func (s *Shard) wake() {
 	}
 }
 
-func (s *Shard) touch(m *member) {
-	if !m.dirty && !m.gone {
-		m.dirty = true
-		if s.dirty = append(s.dirty, m); cap(s.dirty) > cap(s.dirtied) {
-			s.dirtied = s.dirty
-		}
-	}
-}
-
 // random is splitmix64 over the node's seed.
 func (s *Shard) random() uint64 {
 	s.rng += 0x9e3779b97f4a7c15
@@ -526,26 +366,4 @@ func (s *Shard) random() uint64 {
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return z ^ z>>31
-}
-
-// alarm is a moment at which a member wants to be looked at. A member has one
-// that counts (member.alarm); others in the heap are overtaken.
-type alarm struct {
-	at     model.Mono
-	member *member
-}
-
-type alarms []alarm
-
-func (a alarms) Len() int { return len(a) }
-func (a alarms) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].member.id < a[j].member.id
-}
-func (a alarms) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *alarms) Push(x any)   { *a = append(*a, x.(alarm)) }
-func (a *alarms) Pop() any {
-	last := (*a)[len(*a)-1]
-	(*a)[len(*a)-1] = alarm{}
-	*a = (*a)[:len(*a)-1]
-	return last
 }

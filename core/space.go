@@ -36,69 +36,81 @@ func sizeText(n uint64) string {
 	return fmt.Sprintf("%d MiB", n>>20)
 }
 
-func (s *Shard) diskSpace(ev DiskSpace) {
+// diskGuard refuses or delays writes while a disk is nearly full or behind, here or on a needed follower.
+type diskGuard struct {
+	*env
+	s       *Shard
+	space   diskspace.Budget
+	diskLow bool // as last logged
+	behind  bool // with writing segments
+
+	onlyBulkBehind bool // see SegmentsBehind
+}
+
+func (dg *diskGuard) diskSpace(ev DiskSpace) {
+	s := dg.s
 	unwritten := ev.Queued + uint64(s.journal.waiting)
 	for _, m := range s.members {
 		if m.g.group.Kind == model.GroupPartition {
 			unwritten += 2 * uint64(m.r.UnappliedBytes()) // for a checkpoint and a segment
 		}
 	}
-	s.space.Measure(s.now.Mono, ev.Free, unwritten)
+	dg.space.Measure(dg.now.Mono, ev.Free, unwritten)
 	s.placement.measureCapacity()
-	s.updateDiskLow()
-	s.reclaimSpace()
+	dg.updateDiskLow()
+	dg.reclaimSpace()
 }
 
 // reclaimSpace tells the partitions that free space by copying how far low disks restrict them.
-func (s *Shard) reclaimSpace() {
-	for _, m := range s.members {
+func (dg *diskGuard) reclaimSpace() {
+	for _, m := range dg.s.members {
 		p, ok := m.partition()
 		if !ok || !p.LeadsCompaction() {
 			continue
 		}
-		if changed := p.SetDiskPressure(m, s.diskPressure(m)); changed {
-			s.touch(m)
+		if changed := p.SetDiskPressure(m, dg.diskPressure(m)); changed {
+			dg.s.runQueue.touch(m)
 		}
 	}
 }
 
-func (s *Shard) diskPressure(m *member) diskspace.Pressure {
+func (dg *diskGuard) diskPressure(m *member) diskspace.Pressure {
 	switch {
-	case s.quorumNeeds(m, s.lowDisk) == nil:
+	case dg.quorumNeeds(m, dg.lowDisk) == nil:
 		return diskspace.NoPressure
-	case s.quorumNeeds(m, s.lowDiskWithout(s.space.MayStartRelease)) == nil:
+	case dg.quorumNeeds(m, dg.lowDiskWithout(dg.space.MayStartRelease)) == nil:
 		return diskspace.LowPressure
 	}
 	return diskspace.HighPressure
 }
 
 // lowDiskWithout returns a test for the nodes whose disk is low and lacks enough room.
-func (s *Shard) lowDiskWithout(enough func(diskspace.Room) bool) func(model.NodeID) bool {
+func (dg *diskGuard) lowDiskWithout(enough func(diskspace.Room) bool) func(model.NodeID) bool {
 	return func(n model.NodeID) bool {
 		switch {
-		case !s.lowDisk(n):
+		case !dg.lowDisk(n):
 			return false
-		case n == s.cfg.Self:
-			return !enough(s.space.Room())
+		case n == dg.cfg.Self:
+			return !enough(dg.space.Room())
 		}
-		return !enough(s.peers.get(n).room)
+		return !enough(dg.s.peers.get(n).room)
 	}
 }
 
 // refusesBatch returns a test for the nodes whose disk is too low for a batch.
-func (s *Shard) refusesBatch(m *member, b []byte) func(model.NodeID) bool {
+func (dg *diskGuard) refusesBatch(m *member, b []byte) func(model.NodeID) bool {
 	t, ok := m.Catalog().TopicByID(m.g.group.Topic)
 	if !ok {
-		return s.lowDisk
+		return dg.lowDisk
 	}
 	fromStaging := sentByStaging(m.Catalog(), t, b)
 	switch {
 	case t.HoldsChunks(), fromStaging && t.IsStaging():
 		return noNode // the originals of these copies are deleted next
 	case fromStaging:
-		return s.lowDiskWithout(s.space.MayStoreRelease)
+		return dg.lowDiskWithout(dg.space.MayStoreRelease)
 	}
-	return s.lowDisk
+	return dg.lowDisk
 }
 
 // sentByStaging reports whether a batch for a topic comes from the log of that topic's scheduled messages.
@@ -111,29 +123,29 @@ func sentByStaging(c call.Catalog, t *model.Topic, b []byte) bool {
 	return ok && v.Producer() == outbox.Producer(staging.Partitions[0])
 }
 
-func (s *Shard) updateDiskLow() {
-	was, free := s.diskLow, sizeText(s.space.Free())
-	switch s.diskLow = s.space.Low(); {
-	case s.diskLow && !was:
-		s.cfg.Probe.Hit(probe.DiskLow)
-		s.note("the disk is nearly full (%s free; see --disk-low and --disk-high): publishes that need this node are "+
+func (dg *diskGuard) updateDiskLow() {
+	was, free := dg.diskLow, sizeText(dg.space.Free())
+	switch dg.diskLow = dg.space.Low(); {
+	case dg.diskLow && !was:
+		dg.cfg.Probe.Hit(probe.DiskLow)
+		dg.note("the disk is nearly full (%s free; see --disk-low and --disk-high): publishes that need this node are "+
 			"rejected, and its replicas fall behind when no more messages fit: %s; "+
 			"too few free inodes count as 0 bytes", free, spaceAdvice)
-		s.makeRoom()
-	case was && !s.diskLow:
-		s.cfg.Probe.Hit(probe.DiskRoom)
-		s.info("disk space has recovered (%s free): accepting publishes again", free)
+		dg.makeRoom()
+	case was && !dg.diskLow:
+		dg.cfg.Probe.Hit(probe.DiskRoom)
+		dg.info("disk space has recovered (%s free): accepting publishes again", free)
 	}
 }
 
 // reserveReplicated takes disk space for batches from another replica.
-func (s *Shard) reserveReplicated(bytes uint64) bool {
-	if bytes == 0 || s.space.ReserveReplicated(s.now.Mono, bytes) {
+func (dg *diskGuard) reserveReplicated(bytes uint64) bool {
+	if bytes == 0 || dg.space.ReserveReplicated(dg.now.Mono, bytes) {
 		return true
 	}
-	s.cfg.Probe.Hit(probe.BatchesRefused)
-	s.checkpointSoon()
-	s.updateDiskLow()
+	dg.cfg.Probe.Hit(probe.BatchesRefused)
+	dg.checkpointSoon()
+	dg.updateDiskLow()
 	return false
 }
 
@@ -153,12 +165,12 @@ func appendCost(r *replica.Replica, msg *pb.Message) (bytes uint64) {
 // snapshotLowFollowers makes followers that are behind on a low disk catch up from a snapshot.
 // In the log, the entries that delete old messages come after batches for which they have no room.
 // A snapshot tells them at once what they can delete.
-func (s *Shard) snapshotLowFollowers(m *member) {
-	if !m.r.Leading() || m.g.group.Kind != model.GroupPartition || len(nodesOf(m, s.lowDisk)) == 0 {
+func (dg *diskGuard) snapshotLowFollowers(m *member) {
+	if !m.r.Leading() || m.g.group.Kind != model.GroupPartition || len(nodesOf(m, dg.lowDisk)) == 0 {
 		return
 	}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
-		if lag > 0 && !current && s.lowDisk(r.Node) {
+		if lag > 0 && !current && dg.lowDisk(r.Node) {
 			m.r.Forget(m.r.Applied() - lag + 1)
 		}
 	})
@@ -171,12 +183,12 @@ func (s *Shard) snapshotLowFollowers(m *member) {
 // for the journal.
 
 // segmentsFull reports whether too much waits for the segments to accept batches of the given size.
-func (s *Shard) segmentsFull(size int) bool {
-	return s.behind && (size >= BulkBytes || !s.onlyBulkBehind)
+func (dg *diskGuard) segmentsFull(size int) bool {
+	return dg.behind && (size >= BulkBytes || !dg.onlyBulkBehind)
 }
 
 // overfull says that a raft message is better sent again later.
-func (s *Shard) overfull(m *member, msg *pb.Message) bool {
+func (dg *diskGuard) overfull(m *member, msg *pb.Message) bool {
 	entries := msg.GetType() == pb.MsgApp && len(msg.GetEntries()) > 0
 	batches := entries && m.g.group.Kind == model.GroupPartition
 	size := 0
@@ -184,11 +196,11 @@ func (s *Shard) overfull(m *member, msg *pb.Message) bool {
 		size += len(e.GetData())
 	}
 	journaled := entries || msg.GetType() == pb.MsgVote
-	if (batches && s.segmentsFull(size)) || (journaled && s.journal.full(size)) {
-		s.cfg.Probe.Hit(probe.AppendsHeldBack)
+	if (batches && dg.segmentsFull(size)) || (journaled && dg.s.journal.full(size)) {
+		dg.cfg.Probe.Hit(probe.AppendsHeldBack)
 		return true
 	}
-	return batches && !s.reserveReplicated(appendCost(m.r, msg))
+	return batches && !dg.reserveReplicated(appendCost(m.r, msg))
 }
 
 // roomAfter gathers what retention drops before a checkpoint lets it go.
@@ -196,17 +208,17 @@ const roomAfter = time.Second
 
 // makeRoom brings the next checkpoint forward on a full disk: files of segments
 // that were dropped, and of the journal, go with it and not before.
-func (s *Shard) makeRoom() {
-	s.checkpointer.releases = true
-	if s.diskLow {
-		s.journal.records++ // a checkpoint is owed even if nothing was written
-		s.checkpointSoon()
+func (dg *diskGuard) makeRoom() {
+	dg.s.checkpointer.releases = true
+	if dg.diskLow {
+		dg.s.journal.records++ // a checkpoint is owed even if nothing was written
+		dg.checkpointSoon()
 	}
 }
 
 // checkpointSoon releases the journal's space, if anything was written since the last checkpoint.
-func (s *Shard) checkpointSoon() {
-	s.checkpointer.dueAt = min(s.checkpointer.dueAt, s.now.Mono.Add(roomAfter))
+func (dg *diskGuard) checkpointSoon() {
+	dg.s.checkpointer.dueAt = min(dg.s.checkpointer.dueAt, dg.now.Mono.Add(roomAfter))
 }
 
 // nodesOf returns the sorted names of the group's nodes that match.
@@ -225,23 +237,23 @@ func replicaNodes(replicas []model.Replica, match func(model.NodeID) bool) (name
 }
 
 // quorumNeeds returns the nodes that lack space, if the leader cannot commit without them.
-func (s *Shard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []string {
+func (dg *diskGuard) quorumNeeds(m *member, lacksSpace func(model.NodeID) bool) []string {
 	lacking := nodesOf(m, lacksSpace)
 	if len(lacking) == 0 {
 		return nil
 	}
-	if !lacksSpace(s.cfg.Self) && s.quorumHasSpace(m, lacksSpace) {
+	if !lacksSpace(dg.cfg.Self) && dg.quorumHasSpace(m, lacksSpace) {
 		return nil
 	}
 	return lacking
 }
 
 // quorumHasSpace reports whether a majority of the replicas are in sync and have space.
-func (s *Shard) quorumHasSpace(m *member, lacksSpace func(model.NodeID) bool) bool {
+func (dg *diskGuard) quorumHasSpace(m *member, lacksSpace func(model.NodeID) bool) bool {
 	usable := []model.ReplicaID{m.r.Self()}
 	m.r.Followers(func(r model.Replica, lag uint64, current bool) {
 		inSync := current || lag == 0
-		if inSync && s.peers.replicaIsUp(r) {
+		if inSync && dg.s.peers.replicaIsUp(r) {
 			usable = append(usable, r.ID)
 		}
 	})
@@ -271,23 +283,23 @@ func disksAre(nodes []string) string {
 }
 
 // room says why a group does not take a batch; nil if it does, and then the space is reserved.
-func (s *Shard) room(m *member, b []byte) *model.Error {
+func (dg *diskGuard) room(m *member, b []byte) *model.Error {
 	batchBytes := len(b)
-	if s.segmentsFull(batchBytes) {
+	if dg.segmentsFull(batchBytes) {
 		return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, retryHint,
-			"the disk of node %s cannot keep up with segment writes", s.cfg.Self)
+			"the disk of node %s cannot keep up with segment writes", dg.cfg.Self)
 	}
-	tooLow := s.lowDisk
-	if len(nodesOf(m, s.lowDisk)) > 0 { // spares other publishes the look-ups
-		tooLow = s.refusesBatch(m, b)
+	tooLow := dg.lowDisk
+	if len(nodesOf(m, dg.lowDisk)) > 0 { // spares other publishes the look-ups
+		tooLow = dg.refusesBatch(m, b)
 	}
-	if low := s.quorumNeeds(m, tooLow); low != nil {
-		if !s.diskLow {
-			s.cfg.Probe.Hit(probe.OthersDisksLow)
+	if low := dg.quorumNeeds(m, tooLow); low != nil {
+		if !dg.diskLow {
+			dg.cfg.Probe.Hit(probe.OthersDisksLow)
 		}
 		return nearlyFull(low)
 	}
-	return s.reserveBatch(m, batchBytes, tooLow)
+	return dg.reserveBatch(m, batchBytes, tooLow)
 }
 
 func nearlyFull(nodes []string) *model.Error {
@@ -298,7 +310,7 @@ func nearlyFull(nodes []string) *model.Error {
 // checkDestinations refuses a redrive whose batches would be refused for low disks. Its letters then keep waiting,
 // instead of counting as passed before their copies are stored.
 func (m *member) checkDestinations(t *call.Transfer) *model.Error {
-	hasSpace := func(r model.Replica) bool { return !m.s.lowDisk(r.Node) }
+	hasSpace := func(r model.Replica) bool { return !m.s.disks.lowDisk(r.Node) }
 	for _, out := range t.Batches {
 		topic, ok := m.Catalog().TopicByID(out.Topic)
 		if !ok || int(out.Partition) >= len(topic.Partitions) {
@@ -306,7 +318,7 @@ func (m *member) checkDestinations(t *call.Transfer) *model.Error {
 		}
 		g, ok := m.Catalog().Group(topic.Partitions[out.Partition])
 		if ok && !g.GoesOnWithout(0, hasSpace) {
-			return nearlyFull(replicaNodes(g.Replicas, m.s.lowDisk))
+			return nearlyFull(replicaNodes(g.Replicas, m.s.disks.lowDisk))
 		}
 	}
 	return nil
@@ -314,42 +326,42 @@ func (m *member) checkDestinations(t *call.Transfer) *model.Error {
 
 // ReserveDisk implements group.Host. Whether a disk is low is for the batches' destinations to decide.
 func (m *member) ReserveDisk(batchBytes int) *model.Error {
-	return m.s.reserveBatch(m, batchBytes, noNode)
+	return m.s.disks.reserveBatch(m, batchBytes, noNode)
 }
 
 func noNode(model.NodeID) bool { return false }
 
 // reserveBatch takes space for a batch, if it also fits on a quorum of nodes that are not too low.
-func (s *Shard) reserveBatch(m *member, batchBytes int, tooLow func(model.NodeID) bool) *model.Error {
+func (dg *diskGuard) reserveBatch(m *member, batchBytes int, tooLow func(model.NodeID) bool) *model.Error {
 	cost := diskspace.EntryCost(batchBytes)
 	for _, verdict := range [...]diskspace.Verdict{diskspace.Full, diskspace.Later} {
-		short := s.quorumNeeds(m, func(n model.NodeID) bool {
-			p := s.peers.get(n)
-			if p == nil || !s.peers.reachable(p) {
+		short := dg.quorumNeeds(m, func(n model.NodeID) bool {
+			p := dg.s.peers.get(n)
+			if p == nil || !dg.s.peers.reachable(p) {
 				return false
 			}
-			return tooLow(n) || s.space.Fits(cost, p.room) >= verdict
+			return tooLow(n) || dg.space.Fits(cost, p.room) >= verdict
 		})
 		if short != nil {
 			return noRoom(verdict, short, batchBytes)
 		}
 	}
-	if verdict := s.space.Reserve(cost); verdict != diskspace.Reserved {
-		s.checkpointSoon()
+	if verdict := dg.space.Reserve(cost); verdict != diskspace.Reserved {
+		dg.checkpointSoon()
 		// A large batch or checkpoint uses up the room before the free space falls below the threshold.
-		if !s.diskLow && s.othersHaveRoom(m, cost) {
-			s.space.RefusedAlone(s.now.Mono, cost)
-			s.updateDiskLow()
+		if !dg.diskLow && dg.othersHaveRoom(m, cost) {
+			dg.space.RefusedAlone(dg.now.Mono, cost)
+			dg.updateDiskLow()
 		}
-		return noRoom(verdict, []string{string(s.cfg.Self)}, batchBytes)
+		return noRoom(verdict, []string{string(dg.cfg.Self)}, batchBytes)
 	}
 	return nil
 }
 
 // othersHaveRoom reports whether a group could commit a write under another leader, without this node.
-func (s *Shard) othersHaveRoom(m *member, bytes uint64) bool {
-	return s.quorumHasSpace(m, func(n model.NodeID) bool {
-		return n == s.cfg.Self || s.lowDisk(n) || s.space.Fits(bytes, s.peers.get(n).room) != diskspace.Reserved
+func (dg *diskGuard) othersHaveRoom(m *member, bytes uint64) bool {
+	return dg.quorumHasSpace(m, func(n model.NodeID) bool {
+		return n == dg.cfg.Self || dg.lowDisk(n) || dg.space.Fits(bytes, dg.s.peers.get(n).room) != diskspace.Reserved
 	})
 }
 
@@ -367,4 +379,13 @@ func noRoom(verdict diskspace.Verdict, nodes []string, batchBytes int) *model.Er
 func (m *member) isRetry(a *call.Append) bool {
 	p, ok := m.partition()
 	return ok && p.IsRetry(a.Batch)
+}
+
+// lowDisk says that a node's disk is nearly full, as far as is known here.
+func (dg *diskGuard) lowDisk(n model.NodeID) bool {
+	if n == dg.cfg.Self {
+		return dg.diskLow
+	}
+	p := dg.s.peers.get(n)
+	return p != nil && p.diskLow && dg.s.peers.reachable(p)
 }

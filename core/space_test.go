@@ -65,7 +65,8 @@ func TestWhatWaitsForTheJournalIsBounded(t *testing.T) {
 		m := n.s.byGroup[firstPartition]
 		entries := &pb.Message{Type: pb.MsgApp.Enum(), Entries: []*pb.Entry{{}}}
 		vote, beat := &pb.Message{Type: pb.MsgVote.Enum()}, &pb.Message{Type: pb.MsgHeartbeat.Enum()}
-		if !n.s.overfull(m, entries) || !n.s.overfull(m, vote) || n.s.overfull(m, beat) || m.Propose([]byte("x")) {
+		if !n.s.disks.overfull(m, entries) || !n.s.disks.overfull(m, vote) ||
+			n.s.disks.overfull(m, beat) || m.Propose([]byte("x")) {
 			t.Errorf("%s takes what would have to be written, or no heartbeat", id)
 		}
 		n.s.journal.waiting = 0

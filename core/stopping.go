@@ -19,15 +19,15 @@ func (s *Shard) stop() {
 	s.stopping = true
 	for _, p := range s.peers.all {
 		p.toldStop, p.link.stopMark = false, p.link.Mark()
-		s.sendHello(p, true)
+		s.handshake.sendHello(p, true)
 	}
 	for _, m := range s.members {
-		s.touch(m)
+		s.runQueue.touch(m)
 	}
 }
 
 // bequeath hands a group over, if it is led here and another replica is ready.
-func (s *Shard) bequeath(m *member) {
+func (l *leaders) bequeath(m *member) {
 	if m.r.Leading() {
 		m.transferLeadership()
 	}

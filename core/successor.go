@@ -44,14 +44,15 @@ func rankSuccessors(candidates []candidate) (best []candidate) {
 }
 
 // handicapsOf returns a node's handicaps, as far as this node knows.
-func (s *Shard) handicapsOf(n model.NodeID) (found handicaps) {
+func (l *leaders) handicapsOf(n model.NodeID) (found handicaps) {
+	s := l.s
 	if s.hasWrongClock(n) {
 		found |= wrongClock
 	}
 	if s.unfit(n) {
 		found |= lacksStore
 	}
-	if s.lowDisk(n) {
+	if s.disks.lowDisk(n) {
 		found |= lowOnSpace
 	}
 	if len(s.heartbeats.cutFrom(n)) > 0 {
@@ -61,15 +62,15 @@ func (s *Shard) handicapsOf(n model.NodeID) (found handicaps) {
 }
 
 // candidates returns the other replicas that could lead, in the order of placement.
-func (s *Shard) candidates(m *member) (found []candidate) {
+func (l *leaders) candidates(m *member) (found []candidate) {
 	g, voters := m.r.Group(), m.r.Voters()
 	for _, r := range append(slices.Clone(g.Replicas), g.Change.Add) {
 		isListed := slices.ContainsFunc(found, func(c candidate) bool { return c.id == r.ID })
-		if isListed || !s.peers.canLead(r) {
+		if isListed || !l.s.peers.canLead(r) {
 			continue
 		}
 		inSync := slices.Contains(voters, uint64(r.ID)) && m.r.InSync(r.ID)
-		found = append(found, candidate{id: r.ID, handicaps: s.handicapsOf(r.Node), inSync: inSync})
+		found = append(found, candidate{id: r.ID, handicaps: l.handicapsOf(r.Node), inSync: inSync})
 	}
 	return found
 }
@@ -77,13 +78,13 @@ func (s *Shard) candidates(m *member) (found []candidate) {
 // transferLeadership reports whether a transfer to one of the best successors has begun. That needs a moment
 // without proposals in flight.
 func (m *member) transferLeadership() bool {
-	best := rankSuccessors(m.s.candidates(m))
+	best := rankSuccessors(m.s.leaders.candidates(m))
 	return slices.ContainsFunc(best, func(c candidate) bool { return m.r.TransferTo(c.id) })
 }
 
 // electionCouldChooseWorse reports whether a voter has more handicaps than the best successor.
-func (s *Shard) electionCouldChooseWorse(m *member) bool {
-	candidates := s.candidates(m)
+func (l *leaders) electionCouldChooseWorse(m *member) bool {
+	candidates := l.candidates(m)
 	best := rankSuccessors(candidates)
 	return len(best) > 0 && slices.ContainsFunc(candidates, func(c candidate) bool {
 		return c.inSync && c.handicaps > best[0].handicaps
@@ -92,12 +93,12 @@ func (s *Shard) electionCouldChooseWorse(m *member) bool {
 
 // yield transfers leadership away from a stalled disk, to any replica if the best ones do not respond. Callers of
 // the proposals in flight are told that the outcome is unknown.
-func (s *Shard) yield(m *member) {
-	candidates := s.candidates(m)
+func (l *leaders) yield(m *member) {
+	candidates := l.candidates(m)
 	if len(candidates) == 0 {
 		return
 	}
-	first := s.random() % uint64(len(candidates)) // the same replica may fail again
+	first := l.s.random() % uint64(len(candidates)) // the same replica may fail again
 	candidates = slices.Concat(candidates[first:], candidates[:first])
 	rankSuccessors(candidates)
 	for _, c := range candidates {
@@ -108,27 +109,27 @@ func (s *Shard) yield(m *member) {
 }
 
 // preferred returns the replica that should lead a group, and how long this one leads before it hands over.
-func (s *Shard) preferred(m *member) (model.ReplicaID, time.Duration) {
+func (l *leaders) preferred(m *member) (model.ReplicaID, time.Duration) {
 	g := m.r.Group()
 	replicas, ignored := g.Replicas, handicaps(0)
 	if g.Kind != model.GroupPartition {
 		replicas, ignored = replicas[:1], lowOnSpace // a low disk refuses only batches
 	}
-	own := s.handicapsOf(s.cfg.Self) &^ ignored
+	own := l.handicapsOf(l.cfg.Self) &^ ignored
 	if own != 0 {
 		// A replica that is about to lose its vote would hand the group back at once.
 		isLeaving := func(c candidate) bool {
 			return c.id == g.Change.Remove || (c.id == g.Change.Add.ID && g.Change.Add.Learner)
 		}
-		best := rankSuccessors(slices.DeleteFunc(s.candidates(m), isLeaving))
+		best := rankSuccessors(slices.DeleteFunc(l.candidates(m), isLeaving))
 		if len(best) > 0 && best[0].handicaps < own {
 			return best[0].id, own.tolerated()
 		}
 	}
 	for _, r := range replicas {
 		// If no clock is right, placement still spreads the leaders.
-		other := s.handicapsOf(r.Node) &^ ignored
-		if other <= min(own, wrongClock) && !s.peers.isStopping(r.Node) {
+		other := l.handicapsOf(r.Node) &^ ignored
+		if other <= min(own, wrongClock) && !l.s.peers.isStopping(r.Node) {
 			return r.ID, balanceAfter
 		}
 	}

@@ -114,7 +114,7 @@ func (t *tiering) maintain(m *member) {
 	if m.backup == nil {
 		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: backupGroup{m}}
 		if m.id == model.MetaGroup {
-			t.restorer = &backup.Restorer{Writer: m.backup, Metadata: s.meta.RestoreState(), Ask: t.ask}
+			t.restorer = &backup.Restorer{Writer: m.backup, Metadata: t.s.meta.RestoreState(), Ask: t.ask}
 		}
 	}
 	if m.backup.Maintain(); m.id == model.MetaGroup {
@@ -123,7 +123,7 @@ func (t *tiering) maintain(m *member) {
 }
 
 func (t *tiering) ask(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
-	t.s.startAsk(groupAsk{then: then}, g, req)
+	t.s.ownCalls.startAsk(groupAsk{then: then}, g, req)
 }
 
 // restore answers Restore.

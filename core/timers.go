@@ -9,16 +9,16 @@ import "github.com/tapedeck/tapedeck/core/model"
 // over twice as long.
 func (s *Shard) visitTimers(v *timerVisitor) {
 	v.part(func() model.Mono { return min(s.beatAt, s.heartbeats.checkAt) }, func() { s.tickHeartbeats() })
-	v.part(func() model.Mono { return s.nextAlarm() }, func() { s.tickAlarms() })
-	v.deadline(s.helloAt, func() { s.hello() })
-	v.deadline(s.announceAt, func() { s.announce() })
+	v.part(func() model.Mono { return s.runQueue.nextAlarm() }, func() { s.runQueue.tickAlarms() })
+	v.deadline(s.handshake.helloAt, func() { s.handshake.hello() })
+	v.deadline(s.handshake.announceAt, func() { s.handshake.announce() })
 	v.deadline(s.peers.tellAt, func() { s.peers.tellAll() })
 	v.withoutWakeUp(func() { s.advanceReadWindows() })
 	v.withoutWakeUp(func() { s.clockTick() })
 	v.part(func() model.Mono { return s.journal.markAt }, func() { s.journal.tick() })
 	v.part(func() model.Mono { return s.checkpointer.next() }, func() {}) // Step runs it after the groups have settled
 	v.part(func() model.Mono { return s.journal.disk.At }, func() { s.journal.lookAtDisk(s.heard) })
-	v.deadline(s.livesAt, func() { s.saveLives() })
+	v.deadline(s.fencing.livesAt, func() { s.fencing.saveLives() })
 	v.part(func() model.Mono { return s.reader.next() }, func() { s.reader.tick() })
 	v.part(func() model.Mono { return s.tiering.next() }, func() { s.tiering.tick() })
 	v.withoutWakeUp(func() { s.fitness.tick(s) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -13,26 +14,36 @@ import (
 
 // This file connects the protocol of core/internal/upgrade to peers, journal and metadata.
 
+// upgrader holds the node's cluster versions, and raises them.
+type upgrader struct {
+	*env
+	s          *Shard
+	upgrade    upgrade.State
+	finalizeAt model.Mono // the earliest next proposal of SetClusterVersion
+}
+
 // prepareUpgrade excludes releases older than v from the data directory and, after the
 // fsync, advertises that to all peers.
-func (s *Shard) prepareUpgrade(v compat.Version) {
-	if !s.upgrade.Prepare(v) {
+func (up *upgrader) prepareUpgrade(v compat.Version) {
+	s := up.s
+	if !up.upgrade.Prepare(v) {
 		return
 	}
-	s.cfg.Probe.Hit(probe.UpgradePreparing)
+	up.cfg.Probe.Hit(probe.UpgradePreparing)
 	s.journal.append(JournalRecord{Type: RecordMark}, true, nil, func() {
-		s.upgrade.Synced(v)
-		s.info("prepared for cluster version %d: older releases can no longer open this data directory", v)
+		up.upgrade.Synced(v)
+		up.info("prepared for cluster version %d: older releases can no longer open this data directory", v)
 		for _, p := range s.peers.all {
-			s.sendHello(p, true)
+			s.handshake.sendHello(p, true)
 		}
 	})
 }
 
 // finalizeUpgrade has the metadata leader raise the cluster version once every node is prepared.
-func (s *Shard) finalizeUpgrade(m *member) {
-	target := s.upgrade.Advertisement().Prepared
-	if m.id != model.MetaGroup || !m.r.Leading() || target <= s.Catalog().ClusterVersion() || s.now.Mono < s.finalizeAt {
+func (up *upgrader) finalizeUpgrade(m *member) {
+	s := up.s
+	target := up.upgrade.Advertisement().Prepared
+	if m.id != model.MetaGroup || !m.r.Leading() || target <= s.Catalog().ClusterVersion() || up.now.Mono < up.finalizeAt {
 		return
 	}
 	for _, n := range s.Nodes() {
@@ -40,27 +51,28 @@ func (s *Shard) finalizeUpgrade(m *member) {
 			return
 		}
 	}
-	s.finalizeAt = s.now.Mono.Add(reportEvery)
-	s.cfg.Probe.Hit(probe.UpgradeFinalizing)
-	s.useVersion(target)
-	s.askMeta(&call.SetClusterVersion{Version: target})
+	up.finalizeAt = up.now.Mono.Add(reportEvery)
+	up.cfg.Probe.Hit(probe.UpgradeFinalizing)
+	up.useVersion(target)
+	s.ownCalls.askMeta(&call.SetClusterVersion{Version: target})
 }
 
 // useVersion reports whether the node may hold data of version v, and marks its packets
 // accordingly from now on.
-func (s *Shard) useVersion(v compat.Version) bool {
-	if v > s.upgrade.Directory().InUse {
+func (up *upgrader) useVersion(v compat.Version) bool {
+	s := up.s
+	if v > up.upgrade.Directory().InUse {
 		s.peers.flush() // unfinished packets have the older header
 		for _, m := range s.members {
 			s.leaders.wake(m)
 		}
 	}
-	return s.upgrade.Use(v)
+	return up.upgrade.Use(v)
 }
 
 // supports returns an error if v is above the configured maximum.
-func (s *Shard) supports(v compat.Version) error {
-	if v > s.cfg.MaxVersion {
+func (up *upgrader) supports(v compat.Version) error {
+	if v > up.cfg.MaxVersion {
 		return fmt.Errorf("cluster version %d %w", v, wire.ErrNewer)
 	}
 	return nil
@@ -85,15 +97,15 @@ func (ps *peerSet) rejectNewer(p *peer, err error) bool {
 }
 
 // rejectOlder reports whether a peer's release is too old for this cluster, and logs it once.
-func (s *Shard) rejectOlder(p *peer) bool {
-	needed := s.upgrade.Directory().Prepared
+func (up *upgrader) rejectOlder(p *peer) bool {
+	needed := up.upgrade.Directory().Prepared
 	if max(p.versions.Supported, compat.V1) >= needed {
 		return false
 	}
 	if !p.tooOld {
 		p.tooOld = true
-		s.cfg.Probe.Hit(probe.OlderNodeRejected)
-		s.note("node %s needs a newer release: it supports cluster version %d, and this cluster requires version %d",
+		up.cfg.Probe.Hit(probe.OlderNodeRejected)
+		up.note("node %s needs a newer release: it supports cluster version %d, and this cluster requires version %d",
 			p.node.ID, p.versions.Supported, needed)
 	}
 	return true
@@ -119,7 +131,7 @@ func (ps *peerSet) noteBelowFloor(p *peer) {
 // Versions returns what the node last advertised for the data directory that the catalog
 // lists, or zeros if that is unknown.
 func (h gateHost) Versions(n *model.Node) (supported, prepared compat.Version) {
-	a := h.s.upgrade.Advertisement()
+	a := h.s.upgrader.upgrade.Advertisement()
 	if n.ID != h.s.cfg.Self {
 		p := h.s.peers.get(n.ID)
 		if p == nil || p.inc.Disk != n.Disk {
@@ -138,10 +150,10 @@ func (h gateHost) Ping(n model.NodeID, since model.Mono) bool {
 	}
 	isHeard := p.liveness.HeardAt() > since
 	if !isHeard {
-		h.s.sendHello(p, true)
+		h.s.handshake.sendHello(p, true)
 	}
 	return isHeard
 }
 
 // PrepareUpgrade starts an upgrade for the gateway.
-func (h gateHost) PrepareUpgrade(v compat.Version) { h.s.prepareUpgrade(v) }
+func (h gateHost) PrepareUpgrade(v compat.Version) { h.s.upgrader.prepareUpgrade(v) }

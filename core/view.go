@@ -22,7 +22,7 @@ import (
 )
 
 // Touched lists the groups that the last step worked on, possibly repeated.
-func (s *Shard) Touched() []model.GroupID { return s.touched }
+func (s *Shard) Touched() []model.GroupID { return s.runQueue.touched }
 
 // Replica is the replica of a group here; nil if there is none.
 func (s *Shard) Replica(g model.GroupID) *replica.Replica {
@@ -73,7 +73,7 @@ func (s *Shard) JournalEnd() uint64 { return s.journal.base + s.journal.sequence
 // Remembers says that an earlier state of a peer's folder would be known for one
 // here: that with which the given start was made and whose journal ends at end.
 func (s *Shard) Remembers(start model.Incarnation, end uint64) bool {
-	return s.lives.Find(start.Disk).Beats(model.Incarnation{Disk: start.Disk, Boot: start.NextBoot(0)}, end)
+	return s.fencing.lives.Find(start.Disk).Beats(model.Incarnation{Disk: start.Disk, Boot: start.NextBoot(0)}, end)
 }
 
 // Load is what waits in the shard, for metrics and bounds.
@@ -125,14 +125,14 @@ func (s *Shard) Load() Load {
 		JournalQueue: len(s.journal.queue),
 		Checkpoints:  s.checkpointer.count, Damaged: s.reader.damage.found, Repaired: s.reader.damage.repaired,
 		Unrepaired: s.reader.damage.unrepaired, Scrubbed: s.reader.scrub.bytes, PacketsDamaged: s.peers.packetsDamaged,
-		DiskLow: s.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.behind}
+		DiskLow: s.disks.diskLow, DiskHangs: s.journal.disk.Hangs, Unfit: s.fitness.unfit, Behind: s.disks.behind}
 	l.RecentBytes, l.ClockUntrusted = s.RecentBytes(), !s.clock.awaitsPeerClocks() && !s.clock.trusted()
 	l.DamagedRanges, l.ScrubAge = len(s.reader.ranges), s.now.Mono.Sub(s.reader.scrub.checkedAt)
 	l.UnrepairedRanges = audit.Sum(s.reader.ranges, func(r *damagedRange) int { return audit.Count(r.unrepaired) })
 	l.WatchedPartitions = s.watermarks.Watched()
 	l.PacketsTooNew = s.peers.packetsTooNew
 	l.PiecesSent = s.peers.piecesSent
-	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrade.Advertisement().Prepared
+	l.SupportedVersion, l.PreparedVersion = s.cfg.MaxVersion, s.upgrader.upgrade.Advertisement().Prepared
 	if s.meta != nil {
 		l.ClusterVersion = s.Catalog().ClusterVersion()
 		l.SubscriptionRoomUsed = s.meta.SubscriptionRoomUsed()

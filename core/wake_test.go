@@ -15,7 +15,7 @@ func TestWorkThatATickMakesDueAtOnceGetsAnotherTick(t *testing.T) {
 	r.run(time.Second)
 	n := r.nodes["n1"]
 	r.now, n.wake = n.wake, model.Never
-	n.s.askDone = append(n.s.askDone, groupAsk{then: func(call.Response, *model.Error) {
+	n.s.ownCalls.askDone = append(n.s.ownCalls.askDone, groupAsk{then: func(call.Response, *model.Error) {
 		n.s.byGroup[model.MetaGroup].Wake(r.now)
 	}})
 	n.step(Tick{})

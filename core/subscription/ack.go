@@ -9,11 +9,12 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // serveAck judges each partition as far as the leader's memory goes; the fence
 // is judged by apply. What apply has to see goes into the next Ack entry.
-func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.AckCursors) {
+func (m *Machine) serveAck(h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.AckCursors) {
 	if len(req.UpTo)+len(req.Offsets) == 0 {
 		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
@@ -22,13 +23,13 @@ func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubs
 	w.results, w.items, w.places = nil, nil, nil
 	ends := endsOf(req.Ends)
 	for _, want := range wantsOf(st, req) {
-		result := call.AckResult{Partition: want.partition, Err: want.err}
-		if result.Err == nil && !want.void {
+		result := call.AckResult{Partition: want.Partition, Err: want.err}
+		if result.Err == nil && !want.Void {
 			result.Err = m.delivery(st).checkDelivered(want, ends)
 		}
 		if result.Err == nil {
 			m.scope(st).observeAck(h, want)
-			w.items, w.places = append(w.items, want.ackItem), append(w.places, len(w.results))
+			w.items, w.places = append(w.items, want.AckItem), append(w.places, len(w.results))
 		}
 		w.results = append(w.results, result)
 	}
@@ -43,29 +44,29 @@ func (m *Machine) serveAck(h host.Group, w *wait, st *subscription, ls *leadSubs
 
 // want is what an ack asks of one partition.
 type want struct {
-	ackItem
+	state.AckItem
 	lastDelivery uint64 // named for the highest offset; 0: none
 	err          *model.Error
 }
 
 // wantsOf gathers an ack by partition, in the order named.
-func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
+func wantsOf(st *state.Subscription, req *call.AckCursors) (wants []want) {
 	place := make(map[model.Partition]int, len(req.UpTo))
 	at := func(p model.Partition) *want {
-		if n := len(wants) - 1; n >= 0 && wants[n].partition == p {
+		if n := len(wants) - 1; n >= 0 && wants[n].Partition == p {
 			return &wants[n]
 		}
 		i, ok := place[p]
 		if !ok {
 			i = len(wants)
 			place[p] = i
-			wants = append(wants, want{ackItem: ackItem{partition: p}, err: st.inRange(p)})
+			wants = append(wants, want{AckItem: state.AckItem{Partition: p}, err: st.InRange(p)})
 		}
 		return &wants[i]
 	}
 	for _, o := range req.UpTo {
 		w := at(o.Partition)
-		w.next = max(w.next, o.Offset)
+		w.Next = max(w.Next, o.Offset)
 	}
 	offsets, ascending := req.Offsets, true
 	for i, o := range offsets {
@@ -83,17 +84,17 @@ func wantsOf(st *subscription, req *call.AckCursors) (wants []want) {
 		if w := at(o.Partition); o.Offset == math.MaxUint64 {
 			w.err = cmp.Or(w.err, model.Invalid("offsets", "%d is not a valid offset", o.Offset))
 		} else {
-			w.ahead.addOne(o.Offset)
+			w.Ahead.AddOne(o.Offset)
 		}
 	}
 	for i, delivery := range req.Deliveries[:min(len(req.Deliveries), len(req.Offsets))] {
-		if w := at(req.Offsets[i].Partition); req.Offsets[i].Offset+1 == w.end() {
+		if w := at(req.Offsets[i].Partition); req.Offsets[i].Offset+1 == w.End() {
 			w.lastDelivery = max(w.lastDelivery, delivery)
 		}
 	}
 	for i := range wants {
 		w := &wants[i]
-		w.void = w.err == nil && !st.accepts(req.Member, req.Generation, w.partition)
+		w.Void = w.err == nil && !st.Accepts(req.Member, req.Generation, w.Partition)
 	}
 	return wants
 }
@@ -113,39 +114,39 @@ func (m *Machine) flushAcks(h host.Group) {
 		return
 	}
 	waits, limit := m.takeAcks(h)
-	c := &ackCommand{acks: make([]ack, 0, len(waits)), limit: limit, partial: true}
+	c := &state.AckCommand{Acks: make([]state.Ack, 0, len(waits)), Limit: limit, Partial: true}
 	for _, w := range waits {
 		req := w.req.(*call.AckCursors)
 		if req.WhileLeased || m.checksDeliveries(w.id) {
-			c.leases = appendAckedLeases(c.leases, len(c.acks), req)
+			c.Leases = appendAckedLeases(c.Leases, len(c.Acks), req)
 		}
-		c.acks = append(c.acks, ack{w.id, req.Member, req.Generation, w.items})
+		c.Acks = append(c.Acks, state.Ack{ID: w.id, Member: req.Member, Generation: req.Generation, Items: w.items})
 	}
 	l.acking = m.proposeFor(h, c, waits...)
 	m.flushAcks(h) // if that failed, no entry will flush the acks that it left out
 }
 
-func (m *Machine) ackApplied(h host.Group, p *proposal, c *ackCommand, out outcome) {
+func (m *Machine) ackApplied(h host.Group, p *proposal, c *state.AckCommand, out state.Outcome) {
 	m.lead.acking = false
 	for i, w := range p.waits {
 		for j, place := range w.places {
-			w.results[place] = out.acks[i][j]
+			w.results[place] = out.Acks[i][j]
 		}
-		if st := m.state.subscriptions[w.id]; st != nil && st.breaker.Enabled {
-			m.scope(st).probesAcked(&c.acks[i], out.acks[i])
+		if st := m.state.Subscription(w.id); st != nil && st.Breaker().Enabled {
+			m.scope(st).probesAcked(&c.Acks[i], out.Acks[i])
 			m.scope(st).syncBreaker(h)
 		}
-		m.finish(h, w, &call.Acked{Results: w.results, Refused: out.refused[i]}, nil)
+		m.finish(h, w, &call.Acked{Results: w.results, Refused: out.Refused[i]}, nil)
 	}
 	m.flushAcks(h)
 	// What was all acked may now be given away, and there is room for more.
 	woken := map[model.SubscriptionID]bool{}
-	for _, a := range c.acks {
-		if ls := m.lead.subscriptions[a.id]; ls != nil && ls.awaitsAcks() {
-			m.advance(h, a.id)
-		} else if !woken[a.id] {
-			woken[a.id] = true
-			m.wake(h, a.id)
+	for _, a := range c.Acks {
+		if ls := m.lead.subscriptions[a.ID]; ls != nil && ls.awaitsAcks() {
+			m.advance(h, a.ID)
+		} else if !woken[a.ID] {
+			woken[a.ID] = true
+			m.wake(h, a.ID)
 		}
 	}
 }
@@ -159,7 +160,9 @@ func (ls *leadSubscription) awaitsAcks() bool {
 const maxDelay = time.Hour
 
 // serveNack gives messages back.
-func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.NackCursors) {
+func (m *Machine) serveNack(
+	h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.NackCursors,
+) {
 	switch {
 	case len(req.Offsets) == 0:
 		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
@@ -174,15 +177,17 @@ func (m *Machine) serveNack(h host.Group, w *wait, st *subscription, ls *leadSub
 }
 
 // serveExtend renews a session and sets the deadlines of leases.
-func (m *Machine) serveExtend(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ExtendLeases) {
+func (m *Machine) serveExtend(
+	h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.ExtendLeases,
+) {
 	if err := checkExtension(req.Extension); err != nil {
 		m.finish(h, w, nil, err)
 		return
 	}
-	hasSession := st.member(req.Member) != nil && !ls.leavingNow(req.Member)
-	needsResults := st.exactlyOnce.on && len(req.Offsets) > 0
-	if !hasSession && !needsResults && !st.anyDetached(req.Offsets) {
-		m.confirm(h, w, nil, st.sessionOver(req.Member))
+	hasSession := st.Member(req.Member) != nil && !ls.leavingNow(req.Member)
+	needsResults := st.ExactlyOnce().On && len(req.Offsets) > 0
+	if !hasSession && !needsResults && !anyDetached(st, req.Offsets) {
+		m.confirm(h, w, nil, sessionOver(st, req.Member))
 		return
 	}
 	done, err := m.extendLeases(h, st, ls, req)
@@ -205,16 +210,16 @@ type extendedLeases struct {
 	results []call.AckResult       // by partition
 	expired []call.PartitionOffset // see call.Assignment
 	refused []call.RefusedLease    // with exactly-once delivery
-	entry   *extendCommand         // for finishExtend
+	entry   *state.ExtendCommand   // for finishExtend
 	// expiring says that the end of a named lease is proposed, and not applied yet.
 	expiring bool
 }
 
 func (m *Machine) extendLeases(
-	h host.Group, st *subscription, ls *leadSubscription, req *call.ExtendLeases,
+	h host.Group, st *state.Subscription, ls *leadSubscription, req *call.ExtendLeases,
 ) (extendedLeases, *model.Error) {
 	ls.renew(req.Member, h.Now())
-	t := m.terms(h, st.id)
+	t := m.terms(h, st.ID())
 	if req.Extension != 0 {
 		t.ack = req.Extension
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // The pulls of an ordered member visit only its active partitions:
@@ -24,26 +25,26 @@ type activePartitions struct {
 
 // isIdle reports whether a partition's grant depends on nothing but its cursor.
 func (mem *partitionMemory) isIdle(part notedPartition) bool {
-	hasMessagesOut := max(mem.leased, mem.position, mem.reportedEnd) > part.cursor
-	hasFailures := len(part.failed) > 0 || part.notes.isolateTo > part.cursor || part.letters.move != nil
-	return !hasMessagesOut && !hasFailures && len(part.acked) == 0 && !mem.isMoving()
+	hasMessagesOut := max(mem.leased, mem.position, mem.reportedEnd) > part.Cursor()
+	hasFailures := len(part.Failed()) > 0 || part.notes.isolateTo > part.Cursor() || part.Move() != nil
+	return !hasMessagesOut && !hasFailures && len(part.Acked()) == 0 && !mem.isMoving()
 }
 
 // activeByOwner includes the partitions without an owner.
 func (d *orderedDelivery) activeByOwner() map[model.MemberID][]model.Partition {
-	if d.active.byOwner == nil || d.active.generation != d.st.generation {
-		byOwner := make(map[model.MemberID][]model.Partition, len(d.st.members)+1)
-		for p := range d.st.partitions {
-			owner := d.st.partitions[p].owner
+	if d.active.byOwner == nil || d.active.generation != d.st.Generation() {
+		byOwner := make(map[model.MemberID][]model.Partition, len(d.st.Members())+1)
+		for p := range d.st.Partitions() {
+			owner := d.st.Partitions()[p].Owner()
 			byOwner[owner] = append(byOwner[owner], model.Partition(p))
 		}
-		d.active = activePartitions{byOwner: byOwner, generation: d.st.generation}
+		d.active = activePartitions{byOwner: byOwner, generation: d.st.Generation()}
 	}
 	return d.active.byOwner
 }
 
 func (d *orderedDelivery) activate(p model.Partition) {
-	byOwner, owner := d.activeByOwner(), d.st.partitions[p].owner
+	byOwner, owner := d.activeByOwner(), d.st.Partition(p).Owner()
 	if i, isActive := slices.BinarySearch(byOwner[owner], p); !isActive {
 		byOwner[owner] = slices.Insert(byOwner[owner], i, p)
 	}
@@ -57,55 +58,55 @@ func (d *orderedDelivery) deactivateIdle(m model.MemberID) {
 	}
 	byOwner[m] = slices.DeleteFunc(byOwner[m], func(p model.Partition) bool {
 		mem, part := d.at(p), d.noted(p)
-		mem.grantedCursor = part.cursor
+		mem.grantedCursor = part.Cursor()
 		return mem.isIdle(part)
 	})
 }
 
 // activateChanged follows an applied command. The others change no idle partition, or else the generation.
-func (m *Machine) activateChanged(c command) {
+func (m *Machine) activateChanged(c state.Command) {
 	activate := func(id model.SubscriptionID, p model.Partition) {
 		if ls := m.lead.subscriptions[id]; ls != nil && ls.delivery != nil {
 			ls.delivery.partitionChanged(p)
 		}
 	}
 	switch c := c.(type) {
-	case *ackCommand:
-		for _, a := range c.acks {
-			for _, item := range a.items {
-				activate(a.id, item.partition)
+	case *state.AckCommand:
+		for _, a := range c.Acks {
+			for _, item := range a.Items {
+				activate(a.ID, item.Partition)
 			}
 		}
-	case *skipCommand:
-		for _, to := range c.to {
-			activate(c.id, to.partition)
+	case *state.SkipCommand:
+		for _, to := range c.To {
+			activate(c.ID, to.Partition)
 		}
-	case *passCommand:
-		m.activateChanged(&c.skip)
-		for _, passed := range c.passes {
-			activate(c.skip.id, passed.partition)
+	case *state.PassCommand:
+		m.activateChanged(&c.Skip)
+		for _, passed := range c.Passes {
+			activate(c.Skip.ID, passed.Partition)
 		}
-	case *lapseCommand:
-		for _, l := range c.lapses {
-			activate(c.id, l.partition)
+	case *state.LapseCommand:
+		for _, l := range c.Lapses {
+			activate(c.ID, l.Partition)
 		}
-	case *nackCommand:
-		m.activateChanged(c.nack)
-	case *membersCommand:
-		for _, l := range c.lapses {
-			activate(c.id, l.partition)
+	case *state.NackCommand:
+		m.activateChanged(c.Nack)
+	case *state.MembersCommand:
+		for _, l := range c.Lapses {
+			activate(c.ID, l.Partition)
 		}
-	case *skipMessageCommand:
-		activate(c.id, c.at.partition)
-	case *growCommand:
-		if ls := m.lead.subscriptions[c.id]; ls != nil && ls.delivery != nil {
+	case *state.SkipMessageCommand:
+		activate(c.ID, c.At.Partition)
+	case *state.GrowCommand:
+		if ls := m.lead.subscriptions[c.ID]; ls != nil && ls.delivery != nil {
 			ls.delivery.partitionsAdded()
 		}
 	}
 }
 
 func (d *orderedDelivery) partitionChanged(p model.Partition) {
-	if int(p) < len(d.st.partitions) {
+	if int(p) < len(d.st.Partitions()) {
 		d.activate(p)
 	}
 }
@@ -128,10 +129,10 @@ func (d *orderedDelivery) beginIdleGrant(h host.Group, req *call.Grant, allowed 
 	}
 	idle := &call.IdleGrant{ID: call.GrantID(h.Rand() | 1), First: s.next}
 	// Another generation may have taken partitions from the member.
-	if req.Incremental.Base == previous && s.grantGeneration == d.st.generation {
+	if req.Incremental.Base == previous && s.grantGeneration == d.st.Generation() {
 		idle.Base = previous
 	}
-	s.grantID, s.grantGeneration = idle.ID, d.st.generation
+	s.grantID, s.grantGeneration = idle.ID, d.st.Generation()
 	return idle
 }
 
@@ -144,15 +145,15 @@ func (d *orderedDelivery) changedSince(m model.MemberID, grant call.GrantID) []m
 }
 
 func (d *orderedDelivery) auditActive(a *audit.Report) {
-	if d.active.byOwner == nil || d.active.generation != d.st.generation {
+	if d.active.byOwner == nil || d.active.generation != d.st.Generation() {
 		return
 	}
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		part := d.noted(model.Partition(p))
-		if _, isActive := slices.BinarySearch(d.active.byOwner[part.owner], model.Partition(p)); isActive {
+		if _, isActive := slices.BinarySearch(d.active.byOwner[part.Owner()], model.Partition(p)); isActive {
 			continue
 		}
-		isUnchanged := p < len(d.partitions) && d.partitions[p].isIdle(part) && d.partitions[p].grantedCursor == part.cursor
+		isUnchanged := p < len(d.partitions) && d.partitions[p].isIdle(part) && d.partitions[p].grantedCursor == part.Cursor()
 		a.Require("an inactive partition has not changed since its grant", isUnchanged)
 	}
 }

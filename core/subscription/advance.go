@@ -4,82 +4,81 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/internal/host"
+	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
-func encode(e *entry) []byte { return wire.Encode(e) }
-
 // applied follows the application of a command proposed in this leadership.
-func (m *Machine) applied(h host.Group, p *proposal, out outcome) {
+func (m *Machine) applied(h host.Group, p *proposal, out state.Outcome) {
 	switch c := p.command.(type) {
-	case *ackCommand:
+	case *state.AckCommand:
 		m.ackApplied(h, p, c, out)
-	case *seekCommand:
-		out.moved = c.to
-		m.seekApplied(h, p, c.id, out)
-	case *importCommand:
+	case *state.SeekCommand:
+		out.Moved = c.To
 		m.seekApplied(h, p, c.ID, out)
-	case *restoreCommand:
-		m.seekApplied(h, p, c.id, out)
-	case *keepCommand, *forgetCommand:
+	case *state.ImportCommand:
+		m.seekApplied(h, p, c.ID, out)
+	case *state.RestoreCommand:
+		m.seekApplied(h, p, c.ID, out)
+	case *state.KeepCommand, *state.ForgetCommand:
 		m.keepApplied(h, p, out)
-	case *skipCommand:
-		m.skipApplied(h, p, c.id, out)
-	case *passCommand:
-		m.skipApplied(h, p, c.skip.id, out)
-	case *lapseCommand:
+	case *state.SkipCommand:
+		m.skipApplied(h, p, c.ID, out)
+	case *state.PassCommand:
+		m.skipApplied(h, p, c.Skip.ID, out)
+	case *state.LapseCommand:
 		m.failuresApplied(h, p, c, &out)
 		m.lapseApplied(h, p, c, out)
-	case *nackCommand:
-		if expiry, ok := c.nack.(*returnCommand); ok && len(p.waits) == 0 {
-			m.startDelays(h, expiry.id, expiry, &out, 0)
+	case *state.NackCommand:
+		if expiry, ok := c.Nack.(*state.ReturnCommand); ok && len(p.waits) == 0 {
+			m.startDelays(h, expiry.ID, expiry, &out, 0)
 		}
-		m.applied(h, &proposal{c.nack, p.waits}, out)
-	case *extendCommand:
-		m.finish(h, p.waits[0], p.waits[0].said.resp, out.err)
-	case *leaseCommand:
+		m.applied(h, &proposal{c.Nack, p.waits}, out)
+	case *state.ExtendCommand:
+		m.finish(h, p.waits[0], p.waits[0].said.resp, out.Err)
+	case *state.LeaseCommand:
 		m.leaseApplied(h, p, c, out)
-	case *returnCommand:
-		if c.count {
+	case *state.ReturnCommand:
+		if c.Count {
 			m.failuresApplied(h, p, c, &out)
 		}
 		m.returnApplied(h, p, c, out)
-	case *pauseCommand:
+	case *state.PauseCommand:
 		m.pauseApplied(h, p, c, out)
-	case *breakerCommand:
+	case *state.BreakerCommand:
 		m.breakerApplied(h, c)
-	case *skipMessageCommand:
+	case *state.SkipMessageCommand:
 		m.skipMessageApplied(h, p, c, out)
-	case *lossCommand:
+	case *state.LossCommand:
 		m.lossApplied(h, p)
-	case *discardCommand:
-		m.discardApplied(h, c.id)
-	case *letterCommand:
-		m.letterApplied(h, c.id, c.source, false)
-	case *letteredCommand:
-		m.letterApplied(h, c.id, c.source, !c.lost)
-	case *initCommand:
-		m.structuralApplied(h, c.id)
-	case *growCommand:
-		m.structuralApplied(h, c.id)
-	case *dropCommand:
-		m.structuralApplied(h, c.id)
-	case *membersCommand:
-		m.structuralApplied(h, c.id)
-	case *assignCommand:
-		m.structuralApplied(h, c.id)
-	case *useCommand:
-		if c.id != 0 { // see RecordClock
-			m.structuralApplied(h, c.id)
+	case *state.DiscardCommand:
+		m.discardApplied(h, c.ID)
+	case *state.LetterCommand:
+		m.letterApplied(h, c.ID, c.Source, false)
+	case *state.LetteredCommand:
+		m.letterApplied(h, c.ID, c.Source, !c.Lost)
+	case *state.InitCommand:
+		m.structuralApplied(h, c.ID)
+	case *state.GrowCommand:
+		m.structuralApplied(h, c.ID)
+	case *state.DropCommand:
+		m.structuralApplied(h, c.ID)
+	case *state.MembersCommand:
+		m.structuralApplied(h, c.ID)
+	case *state.AssignCommand:
+		m.structuralApplied(h, c.ID)
+	case *state.UseCommand:
+		if c.ID != 0 { // see RecordClock
+			m.structuralApplied(h, c.ID)
 		}
-	case *expireCommand:
+	case *state.ExpireCommand:
 		m.expireApplied(h, c)
 	}
 }
 
-func (m *Machine) failuresApplied(h host.Group, p *proposal, c failingCommand, out *outcome) {
-	if st := m.state.subscriptions[subscriptionOf(c)]; st != nil {
+func (m *Machine) failuresApplied(h host.Group, p *proposal, c state.FailingCommand, out *state.Outcome) {
+	if st := m.state.Subscription(state.SubscriptionOf(c)); st != nil {
 		m.scope(st).observeFailures(h, p, c, out)
 	}
 }
@@ -87,7 +86,7 @@ func (m *Machine) failuresApplied(h host.Group, p *proposal, c failingCommand, o
 func (m *Machine) structuralApplied(h host.Group, id model.SubscriptionID) {
 	ls := m.lead.subscription(id)
 	ls.busy = 0
-	if st := m.state.subscriptions[id]; st != nil {
+	if st := m.state.Subscription(id); st != nil {
 		ls.syncSessions(st, h.Now())
 		m.delivery(st).forgetSessions()
 	} else {
@@ -126,12 +125,12 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 	if ls == nil {
 		return
 	}
-	if st := m.state.subscriptions[id]; st != nil {
+	if st := m.state.Subscription(id); st != nil {
 		m.scope(st).adoptSettings(h)
 		m.scope(st).syncBreaker(h)
 	}
 	m.wake(h, id)
-	if st := m.state.subscriptions[id]; st != nil {
+	if st := m.state.Subscription(id); st != nil {
 		m.bury(h, st, ls)
 		m.end(h, st, ls)
 	}
@@ -141,12 +140,12 @@ func (m *Machine) advance(h host.Group, id model.SubscriptionID) {
 	}
 	c := m.structural(h, id, ls)
 	if c == nil {
-		if m.state.subscriptions[id] == nil && len(ls.parked) == 0 {
+		if m.state.Subscription(id) == nil && len(ls.parked) == 0 {
 			delete(m.lead.subscriptions, id)
 		}
 	} else if ls.dropped = !m.propose(h, c); !ls.dropped {
-		ls.busy = c.kind()
-		if c, ok := c.(*membersCommand); ok {
+		ls.busy = c.Kind()
+		if c, ok := c.(*state.MembersCommand); ok {
 			ls.membersProposed(c)
 		}
 	}
@@ -158,27 +157,27 @@ func (s scope) adoptSettings(h host.Group) {
 	if !s.ls.awaitsSettings {
 		return
 	}
-	t := s.m.terms(h, s.st.id)
+	t := s.m.terms(h, s.st.ID())
 	if s.ls.known {
 		s.ls.awaitsSettings = false
 		s.m.delivery(s.st).restartTimers(h, &t)
 	}
 }
 
-func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubscription) command {
-	st := m.state.subscriptions[id]
+func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubscription) state.Command {
+	st := m.state.Subscription(id)
 	def, known := h.Catalog().SubscriptionByID(id)
 	switch {
-	case st == nil && (!known || h.Catalog().Version() < m.state.dropped):
+	case st == nil && (!known || h.Catalog().Version() < m.state.Dropped()):
 		return nil
 	case st == nil:
 		return initFrom(h, def)
-	case !known && h.Catalog().Version() >= st.born:
-		return &dropCommand{id: id, version: h.Catalog().Version()}
-	case known && partitionsOf(h, def) > len(st.partitions):
-		return &growCommand{id: id, partitions: uint32(partitionsOf(h, def))}
-	case known && def.Changed > st.changed && (st.ending || def.Settings.ExpireWhenUnusedIn > 0):
-		return &useCommand{id: id, changed: def.Changed}
+	case !known && h.Catalog().Version() >= st.Born():
+		return &state.DropCommand{ID: id, Version: h.Catalog().Version()}
+	case known && partitionsOf(h, def) > len(st.Partitions()):
+		return &state.GrowCommand{ID: id, Partitions: uint32(partitionsOf(h, def))}
+	case known && def.Changed > st.Changed() && (st.Ending() || def.Settings.ExpireWhenUnusedIn > 0):
+		return &state.UseCommand{ID: id, Changed: def.Changed}
 	}
 	if c := m.scope(st).controlDue(h); c != nil {
 		return c
@@ -188,35 +187,35 @@ func (m *Machine) structural(h host.Group, id model.SubscriptionID, ls *leadSubs
 	if leaves := m.leavesDue(h, st, ls); len(leaves) > 0 {
 		t := m.terms(h, id)
 		lapses := m.delivery(st).endSessions(leaves, &t)
-		return &membersCommand{id: id, leaves: leaves, lapses: lapses, died: ls.died(leaves)}
+		return &state.MembersCommand{ID: id, Leaves: leaves, Lapses: lapses, Died: ls.died(leaves)}
 	}
 	if changes := m.delivery(st).assign(h); len(changes) > 0 {
-		return &assignCommand{id: id, generation: st.generation, changes: changes}
+		return &state.AssignCommand{ID: id, Generation: st.Generation(), Changes: changes}
 	}
 	if joins := ls.joinsDue(st); len(joins) > 0 {
-		return &membersCommand{id: id, joins: joins, limit: uint32(m.config.MaxMembers)}
+		return &state.MembersCommand{ID: id, Joins: joins, Limit: uint32(m.config.MaxMembers)}
 	}
 	// Last of all: whoever comes in time keeps it.
 	if after := m.terms(h, id).unused; m.expired(h, st, after) {
-		return &expireCommand{id: id, changed: st.changed, unused: after}
+		return &state.ExpireCommand{ID: id, Changed: st.Changed(), Unused: after}
 	}
 	return nil
 }
 
-func initFrom(h host.Group, def *model.Subscription) command {
-	c := &initCommand{id: def.ID, ref: def.Ref(), topic: def.Topic, mode: def.Settings.Mode,
-		keyed: def.Settings.KeyOrdered, born: h.Catalog().Version(), changed: def.Changed,
-		cursors: make([]model.Offset, partitionsOf(h, def))}
-	copy(c.cursors, def.StartsAt)
+func initFrom(h host.Group, def *model.Subscription) *state.InitCommand {
+	c := &state.InitCommand{ID: def.ID, Ref: def.Ref(), Topic: def.Topic, Mode: def.Settings.Mode,
+		Keyed: def.Settings.KeyOrdered, Born: h.Catalog().Version(), Changed: def.Changed,
+		Cursors: make([]model.Offset, partitionsOf(h, def))}
+	copy(c.Cursors, def.StartsAt)
 	return c
 }
 
 // leavesDue lists the sessions whose end is asked for or whose time is up.
-func (m *Machine) leavesDue(h host.Group, st *subscription, ls *leadSubscription) (due []leaving) {
-	timeout := m.terms(h, st.id).session
-	for _, mb := range st.members {
-		s, l := ls.sessions[mb.id], leaving{mb.id, mb.joined}
-		if h.Now() >= s.end(timeout) && st.keepsSession(&mb) {
+func (m *Machine) leavesDue(h host.Group, st *state.Subscription, ls *leadSubscription) (due []state.Leaving) {
+	timeout := m.terms(h, st.ID()).session
+	for _, mb := range st.Members() {
+		s, l := ls.sessions[mb.ID()], state.Leaving{Member: mb.ID(), Joined: mb.Joined()}
+		if h.Now() >= s.end(timeout) && keepsSession(st, &mb) {
 			s.kept = h.Now()
 		}
 		if h.Now() >= s.end(timeout) || slices.Contains(ls.leaves, l) {
@@ -230,47 +229,57 @@ func (m *Machine) leavesDue(h host.Group, st *subscription, ls *leadSubscription
 }
 
 // asked says that a member leaves of its own accord.
-func (ls *leadSubscription) asked(l leaving) bool { return slices.Contains(ls.leaves, l) }
+func (ls *leadSubscription) asked(l state.Leaving) bool { return slices.Contains(ls.leaves, l) }
 
 // died lists the sessions, by number, that end for their members' silence.
-func (ls *leadSubscription) died(leaves []leaving) (out []uint64) {
+func (ls *leadSubscription) died(leaves []state.Leaving) (out []uint64) {
 	for _, l := range leaves {
 		if !ls.asked(l) {
-			out = append(out, l.joined)
+			out = append(out, l.Joined)
 		}
 	}
 	return out
 }
 
 // joinsDue lists the members to add or to change.
-func (ls *leadSubscription) joinsDue(st *subscription) []joining {
-	ls.joins = slices.DeleteFunc(ls.joins, func(j joining) bool {
-		mb := st.member(j.member)
-		return mb != nil && mb.static == j.static
+func (ls *leadSubscription) joinsDue(st *state.Subscription) []state.Joining {
+	ls.joins = slices.DeleteFunc(ls.joins, func(j state.Joining) bool {
+		mb := st.Member(j.Member)
+		return mb != nil && mb.Static() == j.Static
 	})
 	return ls.joins
 }
 
 // membersProposed marks what is under way: those requests' outcome is not known
 // until it is applied.
-func (ls *leadSubscription) membersProposed(c *membersCommand) {
+func (ls *leadSubscription) membersProposed(c *state.MembersCommand) {
 	under := map[model.MemberID]bool{}
-	if len(c.leaves) > 0 {
+	if len(c.Leaves) > 0 {
 		ls.leaves = nil
 	}
-	for _, l := range c.leaves {
-		ls.sessions[l.member].ending = true
-		under[l.member] = true
+	for _, l := range c.Leaves {
+		ls.sessions[l.Member].ending = true
+		under[l.Member] = true
 	}
-	if len(c.joins) > 0 {
+	if len(c.Joins) > 0 {
 		ls.joins = nil
 	}
-	for _, j := range c.joins {
-		under[j.member] = true
+	for _, j := range c.Joins {
+		under[j.Member] = true
 	}
 	for _, w := range ls.parked {
 		if under[memberOf(w.req)] {
 			w.proposed = true
 		}
 	}
+}
+
+// keepsSession reports whether a silent member stays, so that its leases still count toward its limits when it
+// reconnects.
+func keepsSession(s *state.Subscription, mb *state.Member) bool {
+	if mb.Stream() == 0 && !lease.PolicyOf(mb.Consumer(), false).ParallelPulls {
+		return false
+	}
+	leased, _ := s.Held(mb.Joined())
+	return leased > 0
 }

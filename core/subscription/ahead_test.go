@@ -4,11 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // single acks messages one by one.
@@ -132,97 +130,6 @@ func TestHundredThousandHolesSurviveARestart(t *testing.T) {
 	}
 }
 
-// Many at once do what they do one by one.
-func TestAddAll(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		at := rapid.Map(rapid.IntRange(0, 99), func(i int) model.Offset { return model.Offset(i) })
-		draw := func(name string) (s intervals) {
-			for range rapid.IntRange(0, 30).Draw(rt, name) {
-				from := at.Draw(rt, name)
-				s.add(interval{from, from + 1 + at.Draw(rt, name)/30})
-			}
-			return s
-		}
-		one, more, above := draw("there"), draw("more"), at.Draw(rt, "above")
-		many := slices.Clone(one)
-		for _, x := range more {
-			one.add(interval{max(x.from, above), x.to})
-		}
-		if many.addAll(more, above); !slices.Equal(one, many) {
-			rt.Fatalf("at once %v, one by one %v", many, one)
-		}
-	})
-}
-
-// Intervals do what a set of offsets does.
-func TestIntervals(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		var s intervals
-		var set [40]bool
-		at := rapid.Map(rapid.IntRange(0, 39), func(i int) model.Offset { return model.Offset(i) })
-		for range rapid.IntRange(1, 30).Draw(rt, "steps") {
-			from, to := at.Draw(rt, "from"), at.Draw(rt, "to")
-			if rapid.IntRange(0, 9).Draw(rt, "drop") == 0 {
-				s.dropBelow(from)
-				clear(set[:from])
-			} else {
-				s.add(interval{from, to})
-				for o := from; o < to; o++ {
-					set[o] = true
-				}
-			}
-			compareWithSet(rt, s, set[:], from, to)
-		}
-	})
-}
-
-func compareWithSet(rt *rapid.T, s intervals, set []bool, from, to model.Offset) {
-	first := model.Offset(0)
-	if len(s) > 0 && s[0].from == 0 {
-		first = s[0].to
-	}
-	if err := s[min(len(s), int(min(first, 1))):].check(first); err != nil {
-		rt.Fatal(err)
-	}
-	inside, open := uint64(0), map[model.Offset]bool{}
-	for _, h := range s.holes(from, to) {
-		for o := h.from; o < h.to; o++ {
-			open[o] = true
-		}
-	}
-	for o := range model.Offset(len(set)) {
-		in := from <= o && o < to
-		if s.has(o) != set[o] || open[o] != (in && !set[o]) || s.free(o) < 40 && set[s.free(o)] {
-			rt.Fatalf("offset %d of %+v", o, s)
-		}
-		if in && set[o] {
-			inside++
-		}
-	}
-	if s.within(from, to) != inside {
-		rt.Fatalf("%d within [%d, %d) of %+v", s.within(from, to), from, to, s)
-	}
-	var again intervals
-	c := wire.Codec{}
-	codeIntervals(&c, &s)
-	d := wire.Codec{Buf: c.Buf, Decoding: true}
-	if codeIntervals(&d, &again); d.Err != nil || !slices.Equal(s, again) {
-		rt.Fatalf("%+v became %+v", s, again)
-	}
-}
-
-// What a refused ack touched is as it was, the attempts too.
-func TestARefusedAckLeavesAttempts(t *testing.T) {
-	p := partition{acked: intervals{{2, 3}, {5, 6}},
-		failed: []failure{{offset: 8, attempts: 2}, {offset: 10, attempts: 3}}}
-	if err := p.ack(ackItem{ahead: intervals{{8, 9}, {12, 13}}}, 3); err == nil {
-		t.Fatal("taken in over the limit")
-	}
-	if len(p.failed) != 2 || p.failed[0] != (failure{offset: 8, attempts: 2}) || p.attempts(10) != 3 || len(p.acked) != 2 {
-		t.Fatalf("%+v", p)
-	}
-}
-
 // A state that would not pass in one message any more takes no further holes, and
 // lets everything pass that makes it smaller.
 func TestAFullStateTakesNoMoreHoles(t *testing.T) {
@@ -246,7 +153,7 @@ func TestAFullStateTakesNoMoreHoles(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	b.acked("a", d.Generation, 0, taken, taken)
-	b.Advance(holesRetry)
+	b.Advance(state.HolesRetry)
 	if r := b.single("a", d.Generation, 0, taken+2); r.Err != nil {
 		t.Fatal(r.Err)
 	}

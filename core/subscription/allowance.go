@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // allowance is how many more messages an ordered member may be given.
@@ -36,15 +37,15 @@ func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
 	}
 	a.pool = subtractOrZero(buffer, a.reserved*concurrency)
 	for _, p := range d.activeByOwner()[m] {
-		a.pool = subtractOrZero(a.pool, subtractOrZero(d.at(p).buffered(&d.st.partitions[p]), a.reserved))
+		a.pool = subtractOrZero(a.pool, subtractOrZero(d.at(p).buffered(d.st.Partition(p)), a.reserved))
 	}
 	return a
 }
 
 // buffered counts the owner's messages, including those that it still has from an earlier leader.
-func (mem *partitionMemory) buffered(part *partition) uint64 {
-	end := max(mem.leased, mem.reportedEnd, part.cursor)
-	return uint64(end-part.cursor) - part.acked.within(part.cursor, end)
+func (mem *partitionMemory) buffered(part *state.Partition) uint64 {
+	end := max(mem.leased, mem.reportedEnd, part.Cursor())
+	return uint64(end-part.Cursor()) - part.Acked().Within(part.Cursor(), end)
 }
 
 // of returns the allowance of a partition that has this many messages out.

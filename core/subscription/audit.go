@@ -5,17 +5,18 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // Audit checks that the state would load from a snapshot, and that the leader's memory agrees with it.
 func (m *Machine) Audit(a *audit.Report) {
 	m.groups.Audit(a)
-	for _, st := range m.state.subscriptions { // order: see audit.Report
-		if err := st.check(); err != nil {
-			a.Require(st.ref+": "+err.Error(), false)
+	for st := range m.state.All() { // order: see audit.Report
+		if err := st.Check(); err != nil {
+			a.Require(st.Ref()+": "+err.Error(), false)
 		}
 	}
-	a.AtMost("subscriptions with notes", len(m.notes), len(m.state.subscriptions))
+	a.AtMost("subscriptions with notes", len(m.notes), m.state.Len())
 	l := m.lead
 	if l == nil {
 		return
@@ -23,7 +24,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	pulls := 0
 	for id, ls := range l.subscriptions { // order: see audit.Report
 		pulls += len(ls.lingering)
-		ls.audit(a, m.state.subscriptions[id])
+		ls.audit(a, m.state.Subscription(id))
 	}
 	for _, w := range l.waits { // order: see audit.Report
 		a.Require("a coordinator forgets finished requests", !w.gone)
@@ -39,16 +40,16 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.Pending("calls by coordinators", len(l.asked))
 }
 
-func (ls *leadSubscription) audit(a *audit.Report, st *subscription) {
+func (ls *leadSubscription) audit(a *audit.Report, st *state.Subscription) {
 	a.Pending("membership changes", len(ls.parked)+len(ls.joins)+len(ls.leaves)+audit.Count(ls.busy != 0))
 	a.Pending("dead letters", len(ls.burials))
 	if st == nil {
 		a.Pending("state of deleted subscriptions", 1)
 		return
 	}
-	a.Equal("sessions", len(ls.sessions), len(st.members))
-	for _, mb := range st.members {
-		a.Require("each member has its session", ls.sessions[mb.id] != nil && ls.sessions[mb.id].joined == mb.joined)
+	a.Equal("sessions", len(ls.sessions), len(st.Members()))
+	for _, mb := range st.Members() {
+		a.Require("each member has its session", ls.sessions[mb.ID()] != nil && ls.sessions[mb.ID()].joined == mb.Joined())
 	}
 	if ls.delivery != nil {
 		ls.delivery.audit(a)
@@ -57,7 +58,7 @@ func (ls *leadSubscription) audit(a *audit.Report, st *subscription) {
 }
 
 // auditTimers checks that sessions and an unused subscription end without further requests.
-func (ls *leadSubscription) auditTimers(a *audit.Report, st *subscription) {
+func (ls *leadSubscription) auditTimers(a *audit.Report, st *state.Subscription) {
 	if !ls.known || ls.busy != 0 { // the apply of a structural command sets the timer again
 		return
 	}
@@ -68,7 +69,7 @@ func (ls *leadSubscription) auditTimers(a *audit.Report, st *subscription) {
 			a.Deadline("a session", s.end(timeout), proposeRetry)
 		}
 	}
-	if ls.settings.ExpireWhenUnusedIn > 0 && len(st.members) == 0 && !st.ending {
+	if ls.settings.ExpireWhenUnusedIn > 0 && len(st.Members()) == 0 && !st.Ending() {
 		a.Deadline("a subscription's expiry", a.Now().Add(max(expiryLook, comeBack)), 0)
 	}
 }
@@ -76,12 +77,12 @@ func (ls *leadSubscription) auditTimers(a *audit.Report, st *subscription) {
 // auditLeases checks the leader's memory of each partition.
 func (d *orderedDelivery) auditLeases(a *audit.Report) {
 	for p := range d.partitions {
-		mem, part := &d.partitions[p], &d.st.partitions[p]
-		if mem.fence != part.fence {
+		mem, part := &d.partitions[p], &d.st.Partitions()[p]
+		if mem.fence != part.Fence() {
 			continue // it is void, and reset at its next use
 		}
 		// The next use also raises both ends to the cursor.
-		delivered := max(mem.delivered, part.cursor)
+		delivered := max(mem.delivered, part.Cursor())
 		a.Require("only delivered messages are leased", mem.leased <= delivered)
 		a.Require("pulls go on within the delivered messages", mem.position <= delivered)
 		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {

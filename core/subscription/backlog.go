@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // backlog summarizes the unacknowledged messages of a shared subscription. The leader
@@ -20,11 +21,11 @@ type backlog struct {
 	leased     uint64
 	members    map[uint64]*memberBacklog // by session number; only members with leases
 	partitions []partitionBacklog
-	isolated   map[place]isolation   // the messages that are ready for an isolated last attempt
-	suspects   int                   // among those
-	surplus    map[partitionKey]bool // see key_share.go; nil if no rule applies
-	keyLeases  map[partitionKey]int  // likewise
-	supply     *supply               // nil until needed, and after a pull has reported a read
+	isolated   map[state.Place]isolation // the messages that are ready for an isolated last attempt
+	suspects   int                       // among those
+	surplus    map[partitionKey]bool     // see key_share.go; nil if no rule applies
+	keyLeases  map[partitionKey]int      // likewise
+	supply     *supply                   // nil until needed, and after a pull has reported a read
 }
 
 type memberBacklog struct {
@@ -48,7 +49,7 @@ type partitionBacklog struct {
 	// only the first message of each key counts.
 	ready uint64
 	keys  lease.Availability // the zero value without key order, or if every tracked message is leased
-	heads intervals          // with key order, the messages that ready counts, except isolated ones
+	heads state.Intervals    // with key order, the messages that ready counts, except isolated ones
 }
 
 // member returns a session's summary, which is zero if it holds no lease.
@@ -61,7 +62,7 @@ func (b *backlog) member(session uint64) memberBacklog {
 
 // room returns the number of messages that the in-flight limits leave to a session.
 func (b *backlog) room(session uint64, t *terms) uint64 {
-	return remaining(b.member(session).leased, b.leased, t.member, t.total)
+	return state.Remaining(b.member(session).leased, b.leased, t.member, t.total)
 }
 
 // backlog returns the current summary of a shared subscription.
@@ -76,19 +77,19 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 		return b
 	}
 	b := &backlog{applied: d.m.lead.applied, builtAt: now, attempts: t.attempts, expires: d.backlogExpiry(now),
-		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.partitions)),
-		isolated: map[place]isolation{}}
-	for i := range d.st.partitions {
+		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.Partitions())),
+		isolated: map[state.Place]isolation{}}
+	for i := range d.st.Partitions() {
 		b.partitions[i].leased = b.addLeases(d.noted(model.Partition(i)), t)
 	}
-	if d.st.keyed {
+	if d.st.Keyed() {
 		d.findSurplus(h, b)
 	}
-	for i := range d.st.partitions {
+	for i := range d.st.Partitions() {
 		switch part := d.noted(model.Partition(i)); {
-		case !d.st.keyed:
+		case !d.st.Keyed():
 			b.addUnordered(part, model.Partition(i), now, t)
-		case b.partitions[i].leased < part.leases.Len():
+		case b.partitions[i].leased < part.Leases().Len():
 			b.addKeyed(part, model.Partition(i), now, t)
 		}
 	}
@@ -101,14 +102,14 @@ func (d *sharedDelivery) backlog(h host.Group, t *terms) *backlog {
 func (d *sharedDelivery) backlogExpiry(now model.Mono) model.Mono {
 	const latePerFailure = 10 * time.Microsecond
 	failed := 0
-	for i := range d.st.partitions {
-		failed += len(d.st.partitions[i].failed)
+	for i := range d.st.Partitions() {
+		failed += len(d.st.Partitions()[i].Failed())
 	}
 	return max(d.nextRedelivery(now), now.Add(time.Duration(failed)*latePerFailure))
 }
 
 func (d *sharedDelivery) isCurrent(b *backlog, now model.Mono, t *terms) bool {
-	mayHaveSurplus := d.st.keyed && b.leased > 0 && len(d.st.members) > 1
+	mayHaveSurplus := d.st.Keyed() && b.leased > 0 && len(d.st.Members()) > 1
 	if mayHaveSurplus && now.Sub(b.builtAt) >= surplusLifetime {
 		return false
 	}
@@ -127,7 +128,7 @@ func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
 				mb = &memberBacklog{}
 				b.members[session] = mb
 			}
-			mb.holdsSuspect = mb.holdsSuspect || p.isolationOf(p.failure(l.From), t) == suspect
+			mb.holdsSuspect = mb.holdsSuspect || p.isolationOf(p.Failure(l.From), t) == suspect
 		}
 		if mb.since == 0 || l.Since < mb.since {
 			mb.since = l.Since
@@ -142,40 +143,40 @@ func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
 }
 
 func (b *backlog) addUnordered(p notedPartition, n model.Partition, now model.Mono, t *terms) {
-	edge, ready := p.edge(), &b.partitions[n].ready
+	edge, ready := p.Edge(), &b.partitions[n].ready
 	// Messages that came back without an attempt have neither a slot nor a failure.
-	untracked := uint64(edge-p.cursor) - p.acked.within(p.cursor, edge) - uint64(p.leases.Len())
-	for i := range p.failed {
-		f := &p.failed[i]
+	untracked := uint64(edge-p.Cursor()) - p.Acked().Within(p.Cursor(), edge) - uint64(p.Leases().Len())
+	for i := range p.Failed() {
+		f := &p.Failed()[i]
 		// An operator can skip a message that no pull has reached.
-		if p.leases.IsLeased(f.offset) || f.offset >= edge {
+		if p.Leases().IsLeased(f.Offset()) || f.Offset() >= edge {
 			continue
 		}
 		untracked--
-		if !p.withheld(f.offset, now, t) {
+		if !p.withheld(f.Offset(), now, t) {
 			*ready++
-			b.addIsolated(place{n, f.offset}, p.isolationOf(f, t))
+			b.addIsolated(state.Place{Partition: n, Offset: f.Offset()}, p.isolationOf(f, t))
 		}
 	}
-	*ready += min(untracked, t.maxWindowRoom(p.partition))
+	*ready += min(untracked, t.maxWindowRoom(p.Partition))
 }
 
 func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, t *terms) {
 	pb := &b.partitions[n]
-	pb.keys = p.leases.Availability(func(o model.Offset) lease.Readiness {
-		isSurplus := len(b.surplus) > 0 && b.surplus[partitionKey{n, p.leases.Find(o).Key}]
+	pb.keys = p.Leases().Availability(func(o model.Offset) lease.Readiness {
+		isSurplus := len(b.surplus) > 0 && b.surplus[partitionKey{n, p.Leases().Find(o).Key}]
 		switch {
 		case isSurplus, p.withheld(o, now, t):
 			return lease.Withheld
-		case p.isolationOf(p.failure(o), t) != notIsolated:
+		case p.isolationOf(p.Failure(o), t) != notIsolated:
 			return lease.Isolated
 		}
 		return lease.Ready
 	})
-	pb.heads = intervalsOf(pb.keys.Heads)
-	pb.ready = pb.heads.within(0, noEnd) + uint64(len(pb.keys.Isolated))
+	pb.heads = state.IntervalsOf(pb.keys.Heads)
+	pb.ready = pb.heads.Within(0, state.NoEnd) + uint64(len(pb.keys.Isolated))
 	for _, o := range pb.keys.Isolated {
-		b.addIsolated(place{n, o}, p.isolationOf(p.failure(o), t))
+		b.addIsolated(state.Place{Partition: n, Offset: o}, p.isolationOf(p.Failure(o), t))
 	}
 	for session := range pb.keys.Holders { // order: it only sets flags
 		b.members[session].keyReady = true
@@ -184,41 +185,43 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 
 // withheld reports whether a message is delayed, is being dead-lettered, or is a retry that the terms do not admit.
 func (p notedPartition) withheld(o model.Offset, now model.Mono, t *terms) bool {
-	if f := p.failure(o); f != nil && !t.admitsRetry(f) {
+	if f := p.Failure(o); f != nil && !t.admitsRetry(f) {
 		return true
 	}
-	return p.delayEnd(o) > now || p.closed(o, t.attempts)
+	return p.delayEnd(o) > now || p.Closed(o, t.attempts)
 }
 
 // unavailable lists, in ascending order, the unacknowledged messages that a session
 // cannot take.
-func (pb *partitionBacklog) unavailable(p notedPartition, session uint64, now model.Mono, t *terms) (out intervals) {
-	for r := range pb.keys.Unavailable(&p.leases, session) {
-		out.push(r.From)
-		out[len(out)-1].to = r.To
+func (pb *partitionBacklog) unavailable(
+	p notedPartition, session uint64, now model.Mono, t *terms,
+) (out state.Intervals) {
+	for r := range pb.keys.Unavailable(p.Leases(), session) {
+		out.Push(r.From)
+		out[len(out)-1].To = r.To
 	}
-	var withheld intervals
-	for _, f := range p.failed {
-		if p.withheld(f.offset, now, t) {
-			withheld.push(f.offset)
+	var withheld state.Intervals
+	for _, f := range p.Failed() {
+		if p.withheld(f.Offset(), now, t) {
+			withheld.Push(f.Offset())
 		}
 	}
-	out.addAll(withheld, 0)
+	out.AddAll(withheld, 0)
 	return out
 }
 
-func (d *sharedDelivery) memberStatus(h host.Group, mb *member) memberStatus {
-	t := d.m.terms(h, d.st.id)
+func (d *sharedDelivery) memberStatus(h host.Group, mb *state.Member) memberStatus {
+	t := d.m.terms(h, d.st.ID())
 	b := d.backlog(h, &t)
-	return memberStatus{leased: b.member(mb.joined).leased, isolated: b.isolates(mb.joined)}
+	return memberStatus{leased: b.member(mb.Joined()).leased, isolated: b.isolates(mb.Joined())}
 }
 
 // partitionStatus reports a member's limit only if all members are limited.
 func (d *sharedDelivery) partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus {
-	part := &d.st.partitions[p]
-	status := partitionStatus{part.leased(), d.at(p).deliveredAt, noLimit}
-	if len(limited) > 0 && len(limited) == len(d.st.members) {
-		status.limit = limited[d.st.members[0].id]
+	part := d.st.Partition(p)
+	status := partitionStatus{part.Leased(), d.at(p).deliveredAt, noLimit}
+	if len(limited) > 0 && len(limited) == len(d.st.Members()) {
+		status.limit = limited[d.st.Members()[0].ID()]
 	} else if t.maxWindowRoom(part) == 0 {
 		status.limit = limitWindow
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
@@ -53,7 +54,7 @@ type burial struct {
 	offset   model.Offset // of the message it is about
 	since    model.Mono   // works on that one
 	size     int          // of its letter; 0: not known yet
-	cause    cause        // of its last attempt
+	cause    state.Cause  // of its last attempt
 	moving   bool         // the letter is part of the state
 }
 
@@ -65,19 +66,19 @@ type asked struct {
 }
 
 // bury takes every partition's dead letters one step further.
-func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
-	t, room := m.terms(h, st.id), letterRoom{}
+func (m *Machine) bury(h host.Group, st *state.Subscription, ls *leadSubscription) {
+	t, room := m.terms(h, st.ID()), letterRoom{}
 	if t.discards {
 		m.discardExhausted(h, st, ls, &t)
 	}
-	for i := range st.partitions {
-		p, part := model.Partition(i), &st.partitions[i]
-		offset, condemned := part.condemned(&t)
-		if mv := part.letters.move; mv != nil {
-			offset = mv.offset
+	for i := range st.Partitions() {
+		p, part := model.Partition(i), &st.Partitions()[i]
+		offset, condemned := firstCondemned(part, &t)
+		if mv := part.Move(); mv != nil {
+			offset = mv.Offset
 		}
 		b := ls.burials[p]
-		if (!condemned || t.discards) && part.letters.move == nil {
+		if (!condemned || t.discards) && part.Move() == nil {
 			if b != nil && b.ask == 0 && !b.busy {
 				delete(ls.burials, p)
 			}
@@ -90,11 +91,11 @@ func (m *Machine) bury(h host.Group, st *subscription, ls *leadSubscription) {
 		if offset != b.offset {
 			b.offset, b.since, b.size = offset, h.Now(), 0
 		}
-		if f := part.failure(offset); f != nil {
-			b.cause = f.cause
+		if f := part.Failure(offset); f != nil {
+			b.cause = f.Cause()
 		}
-		if b.moving = part.letters.move != nil; b.moving {
-			b.size = len(part.letters.move.batch)
+		if b.moving = part.Move() != nil; b.moving {
+			b.size = len(part.Move().Batch)
 		}
 		if b.ask != 0 || b.busy || h.Now() < b.retryAt {
 			continue
@@ -148,12 +149,12 @@ func (ls *leadSubscription) lettersUnderWay() (n int) {
 
 // publishLetter sends the copy. Only a catalog at least as new as the one that
 // named the topic may say that it is gone.
-func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partition, b *burial) {
-	mv := st.partitions[p].letters.move
-	switch target, status := outbox.Resolve(h.Catalog(), mv.topic, mv.partition, mv.born); status {
+func (m *Machine) publishLetter(h host.Group, st *state.Subscription, p model.Partition, b *burial) {
+	mv := st.Partition(p).Move()
+	switch target, status := outbox.Resolve(h.Catalog(), mv.Topic, mv.Partition, mv.Born); status {
 	case outbox.TargetFound:
 		// The leader there stamps the bytes it is given: it gets its own.
-		m.ask(h, st.id, p, b, target, &call.Append{Batch: slices.Clone(mv.batch), Start: b.start})
+		m.ask(h, st.ID(), p, b, target, &call.Append{Batch: slices.Clone(mv.Batch), Start: b.start})
 	case outbox.TargetDeleted:
 		m.endLetter(h, st, p, b, true)
 	default:
@@ -162,22 +163,22 @@ func (m *Machine) publishLetter(h host.Group, st *subscription, p model.Partitio
 }
 
 // openLetter gets the producer, then the message.
-func (m *Machine) openLetter(h host.Group, st *subscription, p model.Partition, b *burial, offset model.Offset) {
-	source, ok := h.Catalog().TopicByID(st.topic)
+func (m *Machine) openLetter(h host.Group, st *state.Subscription, p model.Partition, b *burial, offset model.Offset) {
+	source, ok := h.Catalog().TopicByID(st.Topic())
 	if _, to := m.letterTopic(h, st); !ok || !to || int(p) >= len(source.Partitions) {
 		b.retryAt = h.Now().Add(buryRetry)
 		return
 	}
-	if st.partitions[p].letters.producer == 0 && b.producer == 0 {
-		m.ask(h, st.id, p, b, model.MetaGroup,
-			&call.OpenProducer{Name: fmt.Sprintf("dead-letters.%d.%d", st.id, p)})
+	if st.Partition(p).Letters().Producer == 0 && b.producer == 0 {
+		m.ask(h, st.ID(), p, b, model.MetaGroup,
+			&call.OpenProducer{Name: fmt.Sprintf("dead-letters.%d.%d", st.ID(), p)})
 		return
 	}
-	m.ask(h, st.id, p, b, source.Partitions[p], &call.Read{Offset: offset, MaxBytes: 1})
+	m.ask(h, st.ID(), p, b, source.Partitions[p], &call.Read{Offset: offset, MaxBytes: 1})
 }
 
-func (m *Machine) letterTopic(h host.Group, st *subscription) (*model.Topic, bool) {
-	def, ok := h.Catalog().SubscriptionByID(st.id)
+func (m *Machine) letterTopic(h host.Group, st *state.Subscription) (*model.Topic, bool) {
+	def, ok := h.Catalog().SubscriptionByID(st.ID())
 	if !ok {
 		return nil, false
 	}
@@ -201,7 +202,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	}
 	a, ok := m.lead.asked[ask]
 	delete(m.lead.asked, ask)
-	st, ls := m.state.subscriptions[a.id], m.lead.subscriptions[a.id]
+	st, ls := m.state.Subscription(a.id), m.lead.subscriptions[a.id]
 	if ls != nil && a.ending && ls.ending == ask {
 		m.endAsked(h, a.id, ls)
 		return
@@ -212,7 +213,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	b := ls.burials[a.source]
 	if res, ok := resp.(*call.ReadResult); ok && startsWithGapAt(res, b.offset) { // compaction has removed the message
 		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(buryRetry)
-		m.passDeletedLetter(h, st, a.source, interval{b.offset, res.Filtered[0].To})
+		m.passDeletedLetter(h, st, a.source, state.Interval{From: b.offset, To: res.Filtered[0].To})
 		m.advance(h, a.id)
 		return
 	} else if ok {
@@ -226,7 +227,7 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	case *extracted:
 		b.trouble = m.beginLetter(h, st, a.source, b, resp)
 	case *call.Appended:
-		if st.partitions[a.source].letters.move != nil {
+		if st.Partition(a.source).Move() != nil {
 			m.endLetter(h, st, a.source, b, false)
 		}
 	}
@@ -237,13 +238,13 @@ func (m *Machine) AskDone(given group.Host, ask uint64, resp call.Response, err 
 	case b.trouble.Reason == model.ReasonOffsetTooOld:
 		// Retention took the message before its move began: like any other.
 		b.retryAt = h.Now().Add(buryRetry)
-		if !m.scope(st).recordLoss(h, place{a.source, b.trouble.Start}) {
+		if !m.scope(st).recordLoss(h, state.Place{Partition: a.source, Offset: b.trouble.Start}) {
 			break
 		}
-		if st.shared() { // a pull passes the other messages, so that a member learns of them
+		if st.Shared() { // a pull passes the other messages, so that a member learns of them
 			m.passDeletedLetters(h, st, a.source, b.trouble.Start)
 		} else {
-			m.propose(h, &skipCommand{id: st.id, to: []place{{a.source, b.trouble.Start}}})
+			m.propose(h, &state.SkipCommand{ID: st.ID(), To: []state.Place{{Partition: a.source, Offset: b.trouble.Start}}})
 		}
 	default:
 		b.retryAt = h.Now().Add(buryRetry)
@@ -258,12 +259,12 @@ func startsWithGapAt(res *call.ReadResult, offset model.Offset) bool {
 }
 
 // beginLetter makes the copy of a message that was read and replicates its move.
-func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition, b *burial,
+func (m *Machine) beginLetter(h host.Group, st *state.Subscription, p model.Partition, b *burial,
 	res *extracted) *model.Error {
-	part, t := &st.partitions[p], m.terms(h, st.id)
-	offset, condemned := part.condemned(&t)
+	part, t := st.Partition(p), m.terms(h, st.ID())
+	offset, condemned := firstCondemned(part, &t)
 	to, ok := m.letterTopic(h, st)
-	if !condemned || !ok || part.letters.move != nil || offset != res.offset {
+	if !condemned || !ok || part.Move() != nil || offset != res.offset {
 		return nil
 	}
 	msg := res.message
@@ -271,18 +272,18 @@ func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition,
 	if len(msg.Key) > 0 {
 		target = batch.PartitionFor(msg.Key, uint32(len(to.Partitions)))
 	}
-	l := part.letters
-	if l.producer == 0 {
-		l = letters{producer: b.producer, epoch: b.epoch}
+	l := part.Letters()
+	if l.Producer == 0 {
+		l = state.Letters{Producer: b.producer, Epoch: b.epoch}
 	}
-	msg.Attributes = letterAttributes(h, st, p, res, part.failure(offset), &t)
-	sequence := l.sequence(to.ID, target)
-	c := &letterCommand{id: st.id, source: p, fence: part.fence, producer: l.producer, epoch: l.epoch,
-		move: move{offset: offset, topic: to.ID, born: h.Catalog().Version(), partition: target, sequence: sequence,
-			batch: batch.Encode([]batch.Message{msg},
-				batch.Options{Producer: l.producer, Epoch: l.epoch, Sequence: sequence})}}
-	b.size = len(c.move.batch)
-	if room := (letterRoom{}); !room.takes(m, m.lead.subscription(st.id), b.size) {
+	msg.Attributes = letterAttributes(h, st, p, res, part.Failure(offset), &t)
+	sequence := l.Sequence(to.ID, target)
+	c := &state.LetterCommand{ID: st.ID(), Source: p, Fence: part.Fence(), Producer: l.Producer, Epoch: l.Epoch,
+		Move: state.Move{Offset: offset, Topic: to.ID, Born: h.Catalog().Version(), Partition: target, Sequence: sequence,
+			Batch: batch.Encode([]batch.Message{msg},
+				batch.Options{Producer: l.Producer, Epoch: l.Epoch, Sequence: sequence})}}
+	b.size = len(c.Move.Batch)
+	if room := (letterRoom{}); !room.takes(m, m.lead.subscription(st.ID()), b.size) {
 		return model.Errorf(model.ResourceExhausted, "other dead letters are still being published")
 	}
 	b.start = false
@@ -293,36 +294,36 @@ func (m *Machine) beginLetter(h host.Group, st *subscription, p model.Partition,
 	return nil
 }
 
-func letterAttributes(h host.Group, st *subscription, p model.Partition, res *extracted, f *failure,
+func letterAttributes(h host.Group, st *state.Subscription, p model.Partition, res *extracted, f *state.Failure,
 	t *terms) []batch.Attribute {
-	ref, topic, offset, own := st.ref, "", res.offset, res.message.Attributes
+	ref, topic, offset, own := st.Ref(), "", res.offset, res.message.Attributes
 	isPlacedByPublisher := false
-	if source, ok := h.Catalog().TopicByID(st.topic); ok {
+	if source, ok := h.Catalog().TopicByID(st.Topic()); ok {
 		topic = source.Name
 		isPlacedByPublisher = dlq.IsPlacedByPublisher(res.source, res.message.Key, source, p)
 	}
 	added := map[string]string{
 		AttributeSubscription: ref, AttributeTopic: topic,
 		AttributePartition: strconv.FormatUint(uint64(p), 10), AttributeOffset: strconv.FormatUint(uint64(offset), 10),
-		AttributeAttempts:   strconv.FormatUint(uint64(f.attempts), 10),
-		AttributeReason:     f.describe(t.attempts),
+		AttributeAttempts:   strconv.FormatUint(uint64(f.Attempts()), 10),
+		AttributeReason:     describeFailure(f, t.attempts),
 		AttributeAppendTime: time.Unix(0, int64(res.appendTime)).UTC().Format(time.RFC3339Nano),
 	}
-	if def, ok := h.Catalog().SubscriptionByID(st.id); ok && def.Alias != "" {
+	if def, ok := h.Catalog().SubscriptionByID(st.ID()); ok && def.Alias != "" {
 		added[AttributeAlias] = def.Alias
 	}
 	if isPlacedByPublisher {
 		added[dlq.AttributePlacedBy] = dlq.Publisher
 	}
-	if f.cause != causeUnknown {
-		added[AttributeCause] = causeNames[f.cause]
+	if f.Cause() != state.CauseUnknown {
+		added[AttributeCause] = causeNames[f.Cause()]
 	}
-	if f.text != "" {
-		added[AttributeError] = f.text
+	if f.Text() != "" {
+		added[AttributeError] = f.Text()
 	}
 	// The publisher's values would pass for the broker's.
 	out := slices.DeleteFunc(slices.Clone(own), deadletter.IsOrigin)
-	if def, ok := h.Catalog().SubscriptionByID(st.id); ok && def.Settings.ShareGroup != "" {
+	if def, ok := h.Catalog().SubscriptionByID(st.ID()); ok && def.Settings.ShareGroup != "" {
 		out = slices.DeleteFunc(out, deadletter.IsKafkaOrigin)
 		deadletter.AddKafkaOrigin(added, def.Settings.ShareGroup)
 	}
@@ -337,10 +338,10 @@ func letterAttributes(h host.Group, st *subscription, p model.Partition, res *ex
 }
 
 // endLetter replicates the end of a move.
-func (m *Machine) endLetter(h host.Group, st *subscription, p model.Partition, b *burial, lost bool) {
-	mv := st.partitions[p].letters.move
-	b.busy = m.propose(h, &letteredCommand{id: st.id, source: p, topic: mv.topic, target: mv.partition,
-		sequence: mv.sequence, lost: lost})
+func (m *Machine) endLetter(h host.Group, st *state.Subscription, p model.Partition, b *burial, lost bool) {
+	mv := st.Partition(p).Move()
+	b.busy = m.propose(h, &state.LetteredCommand{ID: st.ID(), Source: p, Topic: mv.Topic, Target: mv.Partition,
+		Sequence: mv.Sequence, Lost: lost})
 	if !b.busy {
 		b.retryAt = h.Now().Add(proposeRetry)
 	}
@@ -367,8 +368,8 @@ func (m *Machine) letterApplied(h host.Group, id model.SubscriptionID, p model.P
 const waitsAfter = 10 * time.Second
 
 // waits says why a dead letter is not in its topic; empty: it is not for long.
-func (m *Machine) waits(h host.Group, st *subscription, b *burial) string {
-	def, ok := h.Catalog().SubscriptionByID(st.id)
+func (m *Machine) waits(h host.Group, st *state.Subscription, b *burial) string {
+	def, ok := h.Catalog().SubscriptionByID(st.ID())
 	if b == nil || !ok || def.Settings.DeadLetterTopic == "" {
 		return ""
 	}
@@ -391,24 +392,24 @@ func (m *Machine) waits(h host.Group, st *subscription, b *burial) string {
 
 // noteWaiting tells the operator when a subscription's dead letters begin to
 // wait, of the first of them, and when none does any more.
-func (m *Machine) noteWaiting(h host.Group, st *subscription, ls *leadSubscription) {
+func (m *Machine) noteWaiting(h host.Group, st *state.Subscription, ls *leadSubscription) {
 	if len(ls.burials) == 0 && !ls.notedWaiting {
 		return
 	}
-	for i := range st.partitions {
+	for i := range st.Partitions() {
 		why := m.waits(h, st, ls.burials[model.Partition(i)])
 		if why == "" {
 			continue
 		}
 		if !ls.notedWaiting {
 			ls.notedWaiting = true
-			h.Note(fmt.Sprintf("subscription %s, partition %d %s", st.ref, i, why))
+			h.Note(fmt.Sprintf("subscription %s, partition %d %s", st.Ref(), i, why))
 		}
 		return
 	}
 	if ls.notedWaiting {
 		ls.notedWaiting = false
-		h.Info(fmt.Sprintf("subscription %s: dead letters are no longer blocked", st.ref))
+		h.Info(fmt.Sprintf("subscription %s: dead letters are no longer blocked", st.Ref()))
 	}
 }
 
@@ -420,22 +421,35 @@ func (m *Machine) DeadLettersWaiting(given group.Host) int {
 		return 0
 	}
 	n := 0
-	for _, id := range m.state.ids() {
-		st, ls := m.state.subscriptions[id], m.lead.subscriptions[id]
+	for _, id := range m.state.IDs() {
+		st, ls := m.state.Subscription(id), m.lead.subscriptions[id]
 		if ls == nil || !ls.notedWaiting {
 			continue
 		}
 		t := m.terms(h, id)
-		for i := range st.partitions {
+		for i := range st.Partitions() {
 			if m.waits(h, st, ls.burials[model.Partition(i)]) == "" {
 				continue
 			}
-			for _, f := range st.partitions[i].failed {
-				if f.exhausted(t.attempts) {
+			for _, f := range st.Partitions()[i].Failed() {
+				if f.Exhausted(t.attempts) {
 					n++
 				}
 			}
 		}
 	}
 	return n
+}
+
+// firstCondemned is the first message whose attempts are used up, or that is being moved.
+func firstCondemned(p *state.Partition, t *terms) (model.Offset, bool) {
+	if mv := p.Move(); mv != nil && !mv.Void {
+		return mv.Offset, true
+	}
+	for _, f := range p.Failed() {
+		if f.Exhausted(t.attempts) {
+			return f.Offset(), true
+		}
+	}
+	return 0, false
 }

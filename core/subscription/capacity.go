@@ -24,19 +24,19 @@ func NoteUsage(m *Machine, given group.Host, snapshotBytes int, usage *capacity.
 	stateBytes := min(m.weight.bytes, cmp.Or(snapshotBytes, m.weight.bytes))
 	usage.Note(capacity.CoordinatorBytes, "", int64(stateBytes), int64(m.config.StateBytes))
 	age := m.age(h)
-	for _, st := range m.state.subscriptions { // order: neither list depends on it
-		usage.Note(capacity.SubscriptionMembers, st.ref, int64(len(st.members)), int64(m.config.MaxMembers))
-		usage.Note(capacity.SubscriptionSnapshots, st.ref, int64(len(st.kept)), maxKept)
-		for p := range st.partitions {
-			usage.Note(capacity.AckedRanges, st.ref, int64(len(st.partitions[p].acked)), int64(m.config.MaxAhead))
+	for st := range m.state.All() { // order: neither list depends on it
+		usage.Note(capacity.SubscriptionMembers, st.Ref(), int64(len(st.Members())), int64(m.config.MaxMembers))
+		usage.Note(capacity.SubscriptionSnapshots, st.Ref(), int64(len(st.Kept())), maxKept)
+		for p := range st.Partitions() {
+			usage.Note(capacity.AckedRanges, st.Ref(), int64(len(st.Partitions()[p].Acked())), int64(m.config.MaxAhead))
 		}
-		def, known := h.Catalog().Subscription(st.ref)
-		if !known || def.ID != st.id || expiresByDesign(def) {
+		def, known := h.Catalog().Subscription(st.Ref())
+		if !known || def.ID != st.ID() || expiresByDesign(def) {
 			continue
 		}
 		lifetime := def.Settings.ExpireWhenUnusedIn
-		if left := lifetime - st.unusedAt(age); expiry.IsNear(lifetime, left) {
-			expiring.Add(st.ref, left)
+		if left := lifetime - st.UnusedAt(age); expiry.IsNear(lifetime, left) {
+			expiring.Add(st.Ref(), left)
 		}
 	}
 }

@@ -82,8 +82,8 @@ func TestSnapshotHoldsEachErrorTextOnce(t *testing.T) {
 		t.Errorf("the snapshot has %d bytes, or changes when it is restored", len(saved))
 	}
 	for o, want := range []string{call.NackError(long), "other", call.NackError(long), ""} {
-		if f := restored.state.subscriptions[b.nextID].partitions[0].failure(model.Offset(o)); f.text != want {
-			t.Errorf("offset %d has the text %.20q", o, f.text)
+		if f := restored.state.Subscription(b.nextID).Partition(0).Failure(model.Offset(o)); f.Text() != want {
+			t.Errorf("offset %d has the text %.20q", o, f.Text())
 		}
 	}
 }

@@ -14,38 +14,27 @@ func (d *orderedDelivery) continuations(id model.MemberID, ranges []call.Range) 
 	out := make([]call.Continuation, 0, len(ranges)+len(confirmed))
 	d.responses++
 	add := func(p model.Partition, after model.Offset) {
-		mem, part := d.at(p), &d.st.partitions[p]
+		mem, part := d.at(p), d.st.Partition(p)
 		if mem.listedIn == d.responses {
 			return
 		}
 		mem.listedIn = d.responses
-		k := call.Continuation{Partition: p, Fence: part.fence, After: after}
-		if part.nack.session == joined {
-			k.Nack = part.nack.sequence
+		k := call.Continuation{Partition: p, Fence: part.Fence(), After: after}
+		if part.Nack().Session == joined {
+			k.Nack = part.Nack().Sequence
 		}
 		out = append(out, k)
 	}
 	for _, r := range ranges {
-		add(r.Partition, d.st.partitions[r.Partition].unackedEnd(r.From))
+		add(r.Partition, d.st.Partition(r.Partition).UnackedEnd(r.From))
 	}
 	// An abandoned pull may have got the confirmed response. In a quiet partition, no later message would show that.
 	for i := range confirmed {
 		p := confirmed[i].Partition
-		after := d.st.partitions[p].unackedEnd(d.at(p).position)
+		after := d.st.Partition(p).UnackedEnd(d.at(p).position)
 		if after != 0 && confirmed[i].valid(d.st, id) {
 			add(p, after)
 		}
 	}
 	return out
-}
-
-// unackedEnd returns the end of the unacked messages below an offset, or 0 if there are none.
-func (p *partition) unackedEnd(below model.Offset) model.Offset {
-	if below <= p.cursor {
-		return 0
-	}
-	if i := p.acked.at(below - 1); i < len(p.acked) && p.acked[i].from < below {
-		return p.acked[i].from // acked ranges lie above the cursor, and do not touch
-	}
-	return below
 }

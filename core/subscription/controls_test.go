@@ -37,7 +37,7 @@ func (b *bench) wantBreaker(state call.BreakerState, budget uint32) {
 }
 
 func (b *bench) attemptsOf(p model.Partition, o model.Offset) uint32 {
-	return b.machine().state.subscriptions[b.nextID].partitions[p].attempts(o)
+	return b.machine().state.Subscription(b.nextID).Partition(p).Attempts(o)
 }
 
 func offsets(from, to model.Offset) (all []model.Offset) {
@@ -214,7 +214,7 @@ func TestBudgetSurvivesAFailoverAndOnlyASuccessRefillsIt(t *testing.T) {
 	if err := restored.Restore(b.machine().Snapshot()); err != nil || restored.Hash() != b.machine().Hash() {
 		t.Fatalf("the snapshot does not load: %v", err)
 	}
-	if s := restored.state.subscriptions[b.nextID].breaker; !s.Open || s.BudgetLeft() != 0 {
+	if s := restored.state.Subscription(b.nextID).Breaker(); !s.Open || s.BudgetLeft() != 0 {
 		t.Fatalf("the snapshot has the breaker %+v", s)
 	}
 	b.failover()

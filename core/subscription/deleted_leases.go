@@ -4,6 +4,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // Retention or compaction can delete a message while a handler works on it. With key order its lease must last until
@@ -11,77 +12,78 @@ import (
 
 // keepLeases takes the messages that members hold out of a pull's skips and passes. The cursor then stops at the
 // first such message, and the rest of a skip becomes passes. It returns those, which no outcome of the entry reports.
-func (l *leasePlan) keepLeases(p *leasePull) (skipped []call.Range) {
-	if !l.st.keyed || len(p.skips)+len(p.passes) == 0 {
+func (l *leasePlan) keepLeases(p *state.LeasePull) (skipped []call.Range) {
+	if !l.st.Keyed() || len(p.Skips)+len(p.Passes) == 0 {
 		return nil
 	}
-	held := map[model.Partition]intervals{}
-	heldOf := func(n model.Partition) intervals {
+	held := map[model.Partition]state.Intervals{}
+	heldOf := func(n model.Partition) state.Intervals {
 		if _, isKnown := held[n]; !isKnown {
 			held[n] = l.held(n)
 		}
 		return held[n]
 	}
-	var passes []pass
-	for _, whole := range p.passes {
-		for _, x := range heldOf(whole.partition).holes(whole.from, whole.to) {
-			passes = append(passes, pass{whole.partition, whole.fence, x})
+	var passes []state.Pass
+	for _, whole := range p.Passes {
+		for _, x := range heldOf(whole.Partition).Holes(whole.From, whole.To) {
+			passes = append(passes, state.Pass{Partition: whole.Partition, Fence: whole.Fence, Interval: x})
 		}
 	}
-	for i, skip := range p.skips {
-		kept, part := heldOf(skip.partition), &l.st.partitions[skip.partition]
-		if len(kept) == 0 || kept[0].from >= skip.offset {
+	for i, skip := range p.Skips {
+		kept, part := heldOf(skip.Partition), l.st.Partition(skip.Partition)
+		if len(kept) == 0 || kept[0].From >= skip.Offset {
 			continue
 		}
-		p.skips[i].offset = kept[0].from
-		for _, x := range kept.holes(kept[0].from, skip.offset) {
-			for _, open := range part.acked.holes(max(x.from, part.cursor), x.to) {
-				passes = append(passes, pass{skip.partition, part.fence, open})
-				skipped = append(skipped, call.Range{Partition: skip.partition, From: open.from, To: open.to})
+		p.Skips[i].Offset = kept[0].From
+		for _, x := range kept.Holes(kept[0].From, skip.Offset) {
+			for _, open := range part.Acked().Holes(max(x.From, part.Cursor()), x.To) {
+				passes = append(passes, state.Pass{Partition: skip.Partition, Fence: part.Fence(), Interval: open})
+				skipped = append(skipped, call.Range{Partition: skip.Partition, From: open.From, To: open.To})
 			}
 		}
 	}
-	p.passes = passes
+	p.Passes = passes
 	return skipped
 }
 
 // held returns the messages of a partition that sessions hold, or that earlier pulls of the entry may take.
-func (l *leasePlan) held(n model.Partition) (out intervals) {
-	for held := range l.st.partitions[n].leases.Leases() {
+func (l *leasePlan) held(n model.Partition) (out state.Intervals) {
+	for held := range l.st.Partition(n).Leases().All() {
 		if !held.Policy.OutlivesSession || held.Policy.SurvivesRecall {
-			out.add(interval{held.From, held.To})
+			out.Add(state.Interval{From: held.From, To: held.To})
 		}
 	}
 	for _, span := range l.spans {
-		if span.partition == n && span.from < span.to {
-			out.add(interval{span.from, span.to})
+		if span.Partition == n && span.From < span.To {
+			out.Add(state.Interval{From: span.From, To: span.To})
 		}
 	}
 	return out
 }
 
 // passDeletedLetter takes a deleted range as acked, whose first message was to become a dead letter.
-func (m *Machine) passDeletedLetter(h host.Group, st *subscription, n model.Partition, deleted interval) {
-	if st.keyed { // members may hold the others, and pulls pass the rest
-		deleted.to = min(deleted.to, deleted.from+1)
+func (m *Machine) passDeletedLetter(h host.Group, st *state.Subscription, n model.Partition, deleted state.Interval) {
+	if st.Keyed() { // members may hold the others, and pulls pass the rest
+		deleted.To = min(deleted.To, deleted.From+1)
 	}
-	gap := pass{n, st.partitions[n].fence, deleted}
-	m.propose(h, &passCommand{skip: skipCommand{id: st.id}, passes: []pass{gap}, limit: m.aheadLimit(h)})
+	gap := state.Pass{Partition: n, Fence: st.Partition(n).Fence(), Interval: deleted}
+	c := &state.PassCommand{Skip: state.SkipCommand{ID: st.ID()}, Passes: []state.Pass{gap}, Limit: m.aheadLimit(h)}
+	m.propose(h, c)
 }
 
 // passDeletedLetters takes the messages below a log's start as acked that were to become dead letters. Thousands can
 // wait for a dead-letter topic until retention deletes them, and they hold up the later ones.
-func (m *Machine) passDeletedLetters(h host.Group, st *subscription, n model.Partition, start model.Offset) {
-	part, t := &st.partitions[n], m.terms(h, st.id)
-	var deleted intervals
-	for i := range part.failed[:part.failedAt(start)] {
-		if f := &part.failed[i]; f.exhausted(t.attempts) {
-			deleted.push(f.offset)
+func (m *Machine) passDeletedLetters(h host.Group, st *state.Subscription, n model.Partition, start model.Offset) {
+	part, t := st.Partition(n), m.terms(h, st.ID())
+	var deleted state.Intervals
+	for i := range part.Failed()[:part.FailedAt(start)] {
+		if f := &part.Failed()[i]; f.Exhausted(t.attempts) {
+			deleted.Push(f.Offset())
 		}
 	}
-	c := &passCommand{skip: skipCommand{id: st.id}, limit: m.aheadLimit(h)}
+	c := &state.PassCommand{Skip: state.SkipCommand{ID: st.ID()}, Limit: m.aheadLimit(h)}
 	for _, x := range deleted {
-		c.passes = append(c.passes, pass{n, part.fence, x})
+		c.Passes = append(c.Passes, state.Pass{Partition: n, Fence: part.Fence(), Interval: x})
 	}
 	m.propose(h, c)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
@@ -28,7 +29,7 @@ type delivery interface {
 	// structural command in progress.
 	grant(h host.Group, w *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error)
 	// hasUngranted reports whether a member may read below a granted offset or in another partition.
-	hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool
+	hasUngranted(h host.Group, mb *state.Member, granted grantedFrom, t *terms) bool
 	// deliver starts to record a delivery. If it asks for a ReadIndex or proposes a skip,
 	// finishDeliver follows.
 	deliver(h host.Group, w *wait, req *call.Deliver)
@@ -43,9 +44,9 @@ type delivery interface {
 	// report takes a member's report, and returns the partitions of its assignment.
 	report(h host.Group, req *call.ReportMember, t *terms) []call.AssignedPartition
 	// seeked follows an entry that moved cursors. Consumers that do not learn of it still have the unfinished messages.
-	seeked(h host.Group, unfinished []deliveredMessage, t *terms)
+	seeked(h host.Group, unfinished []state.DeliveredMessage, t *terms)
 	// lapsed follows an entry that counted the attempts of leases which Apply does not know of.
-	lapsed(c *lapseCommand, out *outcome, nacked bool)
+	lapsed(c *state.LapseCommand, out *state.Outcome, nacked bool)
 	// partitionChanged and partitionsAdded follow entries that change partitions without a new generation.
 	partitionChanged(p model.Partition)
 	partitionsAdded()
@@ -58,11 +59,11 @@ type delivery interface {
 	nextChance(h host.Group) model.Mono
 
 	// assign returns the partitions that get a new owner now.
-	assign(h host.Group) []change
+	assign(h host.Group) []state.Change
 	// awaitsMembers reports whether an ack or a report may allow an assignment, or end the wait after a seek.
 	awaitsMembers() bool
 	// endSessions returns the attempts to count when sessions end, beyond those that Apply finds.
-	endSessions(leaves []leaving, t *terms) []lapse
+	endSessions(leaves []state.Leaving, t *terms) []state.Lapse
 	// forgetSessions drops the memory of sessions that have ended.
 	forgetSessions()
 	// processChanged reports that another process pulls under a member's name.
@@ -70,23 +71,23 @@ type delivery interface {
 
 	// firstLease and leaseOf return the zero value if there is no such lease.
 	firstLease(p model.Partition) health.Lease
-	leaseOf(at place) health.Lease
+	leaseOf(at state.Place) health.Lease
 	// oldestLease returns when it began, or model.Never.
 	oldestLease() model.Mono
 	// succeeded takes an ack of a message, before it is proposed.
-	succeeded(now model.Mono, at place)
+	succeeded(now model.Mono, at state.Place)
 	// minDelay returns the least time before a failed message's next attempt.
-	minDelay(h host.Group, f *failure, t *terms) time.Duration
+	minDelay(h host.Group, f *state.Failure, t *terms) time.Duration
 	// blocksOthers reports whether a later message is known to wait for this one.
-	blocksOthers(at place) bool
+	blocksOthers(at state.Place) bool
 	// renewUnread returns the call's UnreadExtended.Deliveries.
 	renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64
 	// hasUntried reports whether a breaker's search has messages left.
 	hasUntried(h host.Group) bool
 	// leasedEnds returns where the leases end that Apply does not know of.
-	leasedEnds() []place
+	leasedEnds() []state.Place
 
-	memberStatus(h host.Group, mb *member) memberStatus
+	memberStatus(h host.Group, mb *state.Member) memberStatus
 	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
 	audit(a *audit.Report)
 }
@@ -106,19 +107,19 @@ type partitionStatus struct {
 // scope is what both modes work on.
 type scope struct {
 	m     *Machine
-	st    *subscription
+	st    *state.Subscription
 	ls    *leadSubscription
 	notes *subscriptionNotes
 }
 
-func (m *Machine) scope(st *subscription) scope {
-	return scope{m, st, m.lead.subscription(st.id), m.notes.of(st.id)}
+func (m *Machine) scope(st *state.Subscription) scope {
+	return scope{m, st, m.lead.subscription(st.ID()), m.notes.of(st.ID())}
 }
 
 // delivery returns a subscription's mode, which it creates on first use.
-func (m *Machine) delivery(st *subscription) delivery {
-	ls := m.lead.subscription(st.id)
-	if ls.delivery == nil && st.shared() {
+func (m *Machine) delivery(st *state.Subscription) delivery {
+	ls := m.lead.subscription(st.ID())
+	if ls.delivery == nil && st.Shared() {
 		ls.delivery = &sharedDelivery{scope: m.scope(st), workers: bySession[competing]{}}
 	} else if ls.delivery == nil {
 		ls.delivery = &orderedDelivery{scope: m.scope(st), runs: bySession[orderedSession]{}, settleAt: model.Never}
@@ -141,19 +142,13 @@ func (b bySession[T]) of(s *session) *T {
 }
 
 // prune forgets the sessions that have ended.
-func (b bySession[T]) prune(st *subscription) {
-	live := make(map[uint64]bool, len(st.members))
-	for _, mb := range st.members {
-		live[mb.joined] = true
+func (b bySession[T]) prune(st *state.Subscription) {
+	live := make(map[uint64]bool, len(st.Members()))
+	for _, mb := range st.Members() {
+		live[mb.Joined()] = true
 	}
 	maps.DeleteFunc(b, func(joined uint64, _ *T) bool { return !live[joined] })
 }
-
-// maxFailed bounds the messages of a partition whose attempts are counted.
-const maxFailed = 10_000
-
-// noEnd is the end of a range that may go on as far as there is something.
-const noEnd = ^model.Offset(0)
 
 // terms are a subscription's settings with the defaults filled in.
 type terms struct {
@@ -193,7 +188,7 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 		minBackoff: cmp.Or(s.MinBackoff, model.DefaultMinBackoff),
 		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
 		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
-		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), maxWindow: maxFailed,
+		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), maxWindow: state.MaxFailed,
 		keyed: s.KeyOrdered, shareGroup: s.ShareGroup != "", discards: s.Discards(),
 	}
 	t.allow(ls.gate.Allowance(h.Now(), 0))
@@ -211,14 +206,14 @@ func (m *Machine) terms(h host.Group, id model.SubscriptionID) terms {
 }
 
 // memberTerms returns the terms of a member's pull, which can ask for fewer messages than the subscription allows.
-func (m *Machine) memberTerms(h host.Group, st *subscription, id model.MemberID, inFlight uint32) terms {
-	t, ls := m.terms(h, st.id), m.lead.subscription(st.id)
+func (m *Machine) memberTerms(h host.Group, st *state.Subscription, id model.MemberID, inFlight uint32) terms {
+	t, ls := m.terms(h, st.ID()), m.lead.subscription(st.ID())
 	if inFlight > 0 {
 		t.member = min(t.member, uint64(inFlight))
 	}
 	s := ls.sessions[id]
 	isDraining := s != nil && s.drain != nil
-	if st.pause.on || isDraining {
+	if st.Pause().On || isDraining {
 		t.quota = 0
 	} else if s != nil {
 		t.allow(ls.gate.Allowance(h.Now(), s.lastProbe))
@@ -244,18 +239,14 @@ func (t *terms) withoutLastAttempts() terms {
 }
 
 // admitsRetry reports whether a failed message may be delivered again.
-func (t *terms) admitsRetry(f *failure) bool {
+func (t *terms) admitsRetry(f *state.Failure) bool {
 	isYielded := t.yieldsLastAttempts && t.isLastAttempt(f)
 	return t.admits.Failed && !isYielded
 }
 
-func (t *terms) isLastAttempt(f *failure) bool { return f.attempts+1 == t.attempts }
+func (t *terms) isLastAttempt(f *state.Failure) bool { return f.Attempts()+1 == t.attempts }
 
 // backoff is how long a message that came back this often waits.
 func (t *terms) backoff(attempts uint32) time.Duration {
-	d := t.minBackoff
-	for ; attempts > 1 && d > 0 && d < t.maxBackoff; attempts-- {
-		d *= 2
-	}
-	return min(d, t.maxBackoff)
+	return state.Backoff(t.minBackoff, t.maxBackoff, attempts)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // parallelRead returns a delivery of member a that flow control does not limit. Its token follows from the offset.
@@ -18,7 +19,7 @@ func (b *bench) parallelRead(offset model.Offset) *call.Deliver {
 func TestARepeatedDeliveryIsFoundBehindThoseOfParallelPulls(t *testing.T) {
 	b := shareBench(t)
 	var deliveries []uint64
-	for offset := range model.Offset(maxEarlierTokens + 2) {
+	for offset := range model.Offset(state.MaxEarlierTokens + 2) {
 		deliveries = append(deliveries, must[*call.Delivered](b, b.parallelRead(offset)).Delivery)
 	}
 	b.restartFromSnapshot()

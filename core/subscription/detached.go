@@ -7,21 +7,24 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file has the leader's part of call.Detached. See lease.Policy for the leases themselves.
 
 // superseded reports whether a later pull has begun, or another try of this one has got messages or is in the same
 // entry. The member sees only one response, so leasing more could leave a gap in a key's order.
-func (d *sharedDelivery) superseded(mb *member, req *call.Deliver, entry []leasePull) bool {
+func (d *sharedDelivery) superseded(mb *state.Member, req *call.Deliver, entry []state.LeasePull) bool {
 	if req.PullSequence == 0 {
 		return false
 	}
 	// Apply gives a request with the same token the same messages again.
 	isOtherTry := func(token uint64) bool { return token == 0 || token != req.Token }
-	isRival := func(p leasePull) bool { return p.id == d.st.id && p.session == mb.joined && isOtherTry(p.token) }
-	hasMessages := len(d.replay(mb, req.PullSequence)) > 0 && isOtherTry(mb.token)
-	return req.PullSequence < d.worker(mb.id).sequence || hasMessages || slices.ContainsFunc(entry, isRival)
+	isRival := func(p state.LeasePull) bool {
+		return p.ID == d.st.ID() && p.Session == mb.Joined() && isOtherTry(p.Token)
+	}
+	hasMessages := len(d.replay(mb, req.PullSequence)) > 0 && isOtherTry(mb.Token())
+	return req.PullSequence < d.worker(mb.ID()).sequence || hasMessages || slices.ContainsFunc(entry, isRival)
 }
 
 // keyHolder returns the session whose keys a pull may continue, or 0 if it continues none.
@@ -35,9 +38,9 @@ func keyHolder(req *call.Grant, session uint64) uint64 {
 }
 
 // anyDetached reports whether one of the messages has a detached lease.
-func (s *subscription) anyDetached(offsets []call.PartitionOffset) bool {
+func anyDetached(s *state.Subscription, offsets []call.PartitionOffset) bool {
 	return slices.ContainsFunc(offsets, func(o call.PartitionOffset) bool {
-		return s.inRange(o.Partition) == nil && s.partitions[o.Partition].leases.Find(o.Offset).Policy.OutlivesSession
+		return s.InRange(o.Partition) == nil && s.Partition(o.Partition).Leases().Find(o.Offset).Policy.OutlivesSession
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A pull reads messages before an entry leases them, so a read is wasted if other pulls
@@ -48,7 +49,7 @@ func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
 		}
 	}
 	for _, end := range req.Ends {
-		if d.st.inRange(end.Partition) == nil {
+		if d.st.InRange(end.Partition) == nil {
 			read := &d.at(end.Partition).read
 			read.end = max(read.end, end.Offset)
 		}
@@ -66,9 +67,9 @@ func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
 
 // known counts the messages of a partition that are known to exist and can be leased.
 func (d *sharedDelivery) known(b *backlog, p model.Partition, t *terms) uint64 {
-	part, read, n := &d.st.partitions[p], d.at(p).read, b.partitions[p].ready
-	if edge := part.edge(); edge < read.end {
-		n += min(uint64(read.end-edge)-part.acked.within(edge, read.end), t.windowRoom(part))
+	part, read, n := d.st.Partition(p), d.at(p).read, b.partitions[p].ready
+	if edge := part.Edge(); edge < read.end {
+		n += min(uint64(read.end-edge)-part.Acked().Within(edge, read.end), t.windowRoom(part))
 	}
 	return n
 }
@@ -87,7 +88,7 @@ func (d *sharedDelivery) supply(b *backlog, t *terms) *supply {
 		return b.supply
 	}
 	s := &supply{scope: t.scope}
-	for i := range d.st.partitions {
+	for i := range d.st.Partitions() {
 		p := model.Partition(i)
 		if !t.scope.Has(p) {
 			continue
@@ -95,7 +96,7 @@ func (d *sharedDelivery) supply(b *backlog, t *terms) *supply {
 		known := d.known(b, p, t)
 		s.known += known
 		s.shared += min(known, max(d.at(p).read.messages, 1))
-		s.open = s.open || t.windowRoom(&d.st.partitions[i]) > 0
+		s.open = s.open || t.windowRoom(&d.st.Partitions()[i]) > 0
 	}
 	b.supply = s
 	return s
@@ -108,20 +109,20 @@ const noShareLimit = math.MaxUint32
 // become slower, and the others do not know that yet. Each of them in turn would take all of those messages, and keep
 // them for seconds.
 func (d *sharedDelivery) dividesBacklog(now model.Mono) bool {
-	return len(d.st.members) > 2 && isWithin(d.givenBackAt, now, waitMemory)
+	return len(d.st.Members()) > 2 && isWithin(d.givenBackAt, now, waitMemory)
 }
 
 func (d *sharedDelivery) equalShare(available uint64) uint64 {
 	if available == 0 {
 		return noShareLimit
 	}
-	members := uint64(len(d.st.members))
+	members := uint64(len(d.st.Members()))
 	return (available + members - 1) / members
 }
 
 // messageShare returns the most messages for one pull.
 func (d *sharedDelivery) messageShare(now model.Mono, b *backlog, t *terms) uint64 {
-	if d.st.keyed || !d.dividesBacklog(now) {
+	if d.st.Keyed() || !d.dividesBacklog(now) {
 		return noShareLimit
 	}
 	return d.equalShare(d.supply(b, t).known)
@@ -129,7 +130,7 @@ func (d *sharedDelivery) messageShare(now model.Mono, b *backlog, t *terms) uint
 
 // headShare returns the most heads for one pull, with key order. Each comes with the later messages of its key.
 func (d *sharedDelivery) headShare(now model.Mono, b *backlog) uint64 {
-	if !d.st.keyed || !d.dividesBacklog(now) {
+	if !d.st.Keyed() || !d.dividesBacklog(now) {
 		return noShareLimit
 	}
 	var heads uint64
@@ -148,7 +149,7 @@ func (d *sharedDelivery) waitsItsTurn(w *wait, reserved uint64, now model.Mono) 
 
 // draining reports whether other pulls got messages during a wait that has ended.
 func (d *sharedDelivery) draining(w *wait, now model.Mono) bool {
-	return w.until != 0 && now >= w.until && d.st.deliveries != d.worker(w.req.(*call.Grant).Member).queuedAfter
+	return w.until != 0 && now >= w.until && d.st.Deliveries() != d.worker(w.req.(*call.Grant).Member).queuedAfter
 }
 
 // admit reports whether a pull may read now, and reserves messages for it if so.
@@ -200,12 +201,12 @@ func (d *sharedDelivery) demand(req *call.Grant, b *backlog) uint64 {
 	if searches || req.Detached != nil { // any number of detached callers can use one member name
 		return 0
 	}
-	return uint64(req.MaxMessages) * uint64(2*len(d.st.members)-1)
+	return uint64(req.MaxMessages) * uint64(2*len(d.st.Members())-1)
 }
 
 // searches reports whether pulls need particular messages, which any number of others may precede.
 func (d *sharedDelivery) searches(b *backlog) bool {
-	return d.st.keyed || d.ls.settings.Filter != "" || b.suspects > 0
+	return d.st.Keyed() || d.ls.settings.Filter != "" || b.suspects > 0
 }
 
 // release ends a pull's reservation.
@@ -216,19 +217,19 @@ func (d *sharedDelivery) release(session uint64, scope *call.Scope) {
 func (d *sharedDelivery) forgetSessions() {
 	d.workers.prune(d.st)
 	d.seekWait.forgetSessions(d.st)
-	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return d.st.session(r.session) == nil })
+	d.reservations = slices.DeleteFunc(d.reservations, func(r reservation) bool { return d.st.Session(r.session) == nil })
 }
 
 func (d *sharedDelivery) audit(a *audit.Report) {
-	a.AtMost("sessions of a delivery mode", len(d.workers), len(d.st.members))
+	a.AtMost("sessions of a delivery mode", len(d.workers), len(d.st.Members()))
 	d.auditLeases(a)
 	for _, r := range d.reservations {
-		a.Require("reservations end with their session", d.st.session(r.session) != nil)
+		a.Require("reservations end with their session", d.st.Session(r.session) != nil)
 	}
 }
 
 func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
-	t := d.m.terms(h, d.st.id)
+	t := d.m.terms(h, d.st.ID())
 	at := min(d.backlog(h, &t).expires, d.seekWait.nextDeadline(h.Now()))
 	for _, r := range d.reservations {
 		if r.expires > h.Now() {
@@ -238,16 +239,16 @@ func (d *sharedDelivery) nextChance(h host.Group) model.Mono {
 	return at
 }
 
-func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
-	t = d.limitRetries(h, mb.joined, t)
+func (d *sharedDelivery) hasUngranted(h host.Group, mb *state.Member, granted grantedFrom, t *terms) bool {
+	t = d.limitRetries(h, mb.Joined(), t)
 	b := d.backlog(h, t)
-	for p := range d.st.partitions {
-		part, pb := &d.st.partitions[p], &b.partitions[p]
+	for p := range d.st.Partitions() {
+		part, pb := &d.st.Partitions()[p], &b.partitions[p]
 		if !t.scope.Has(model.Partition(p)) {
 			continue
 		}
 		_, isGranted := granted.first[model.Partition(p)]
-		if !isGranted && p >= len(granted.first) && part.edge() == 0 {
+		if !isGranted && p >= len(granted.first) && part.Edge() == 0 {
 			return true // the partition was added after the grant
 		}
 		if t.probing { // a grant that had a candidate would not be waiting
@@ -256,11 +257,11 @@ func (d *sharedDelivery) hasUngranted(h host.Group, mb *member, granted grantedF
 			}
 			continue
 		}
-		if pb.ready == 0 && !b.member(mb.joined).keyReady {
+		if pb.ready == 0 && !b.member(mb.Joined()).keyReady {
 			continue
 		}
-		shut := pb.unavailable(d.noted(model.Partition(p)), mb.joined, h.Now(), t)
-		o, ok := part.opening(model.Partition(p), shut, interval{part.cursor, part.edge()})
+		shut := pb.unavailable(d.noted(model.Partition(p)), mb.Joined(), h.Now(), t)
+		o, ok := opening(part, model.Partition(p), shut, state.Interval{From: part.Cursor(), To: part.Edge()})
 		if ok && granted.misses(o.Partition, o.From) {
 			return true
 		}

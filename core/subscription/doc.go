@@ -2,41 +2,43 @@
 // holds the cursors, members, owners and fences of many subscriptions in one
 // raft group, and the leader's work around them.
 //
-// It owns, per subscription, the replicated state (state.go) and, while it
-// leads, the memory that a failover may lose (lead.go): when members were last
-// heard of, what is out under a lease, where pulls that run ahead stand.
+// Package state has the replicated state, the commands and Apply, none of which may change after a release. This
+// package has the leader's policy, which may: it reads the state, proposes commands, and reacts to their outcomes.
+// While it leads, it owns the memory that a failover may lose (lead.go): when members were last heard of, when leases
+// end, where pulls that run ahead stand.
 //
 // # Files
 //
 // The Machine has what both modes share:
 //
-//	state.go    replicated state and its snapshot; intervals.go  sets of offsets
-//	command.go  raft entries and their codec; apply.go what they do
-//	machine.go  requests from Handle to Reply, proposals, leadership
+//	machine.go  requests from Handle to Reply, entries, snapshots, leadership
+//	lead.go     the leader's memory, and proposals
+//	advance.go  what the leader proposes by itself, and how it reacts to an applied entry
 //	notes.go    what a replica knows of the state, and Apply cannot reach
-//	lead.go     the leader's memory; advance.go what the leader proposes by itself
-//	grant.go, ack.go, manage.go   pulls; acks, nacks and extensions; seeks and sessions
-//	handover.go members' reports, and the waits for their handlers
-//	linger.go   pulls that wait for something to get
-//	letters.go  dead letters in the state; bury.go the leader's work on them
+//	grant.go    pulls; linger.go  pulls that wait for messages; pass.go  messages that a filter does not want
+//	ack.go      acks, nacks and extensions; partial_ack.go  which acks share an entry
+//	cause.go    why attempts failed; delay.go  redelivery delays, and extensions that survive a failover
+//	manage.go   seeks and sessions; kept.go  snapshots of cursors; expire.go  unused subscriptions
+//	handover.go members' reports, and the waits for their handlers; drain.go  members that are stopping
+//	bury.go     the steps of a dead letter; extract.go  decoding its message
 //	discard.go  exhausted messages of a share group without dead letters
 //	loss.go     messages that retention deletes before their ack
-//	cause.go    why attempts failed
-//	pass.go     what a filter does not want; delay.go  timers that survive a failover
-//	kept.go     snapshots of cursors; expire.go  subscriptions that nobody uses
-//	health.go, limits.go   what is told of members; which limit stops a partition
-//	observe.go, outcomes.go  the facts of a diagnosis; breaker.go  the circuit breaker
-//	pause.go, skip_message.go  an operator's controls
+//	breaker.go  opening and closing the circuit breaker
+//	pause.go, skip_message.go, recent_skips.go  an operator's controls
+//	health.go   descriptions and views; limits.go  which limit stops a partition; capacity.go  usage of limits
+//	observe.go, outcomes.go, slow_reads.go  the facts of a diagnosis
+//	backup.go, recover.go  manifests, and recovery; audit.go  checks for the simulator
 //	groups.go   the Kafka consumer groups that share the raft group
 //
 // It leaves the rest to the interface in delivery.go. Ordered mode implements it in:
 //
 //	ordered.go         grants and deliveries; continuation.go  what a delivery continues
-//	ordered_lease.go   limits, deadlines, nacks and extensions; repeat.go  repeated nacks
+//	ordered_lease.go   limits, deadlines, nacks and extensions
 //	allowance.go       how many messages a member and each of its partitions may get
+//	active.go          the partitions that a pull must visit
 //	ordered_assign.go  who should own which partition, and how often that may change
 //
-// Shared mode keeps its leases in core/internal/lease, and implements the interface in:
+// Shared mode implements it in:
 //
 //	compete.go, giveback.go  pulls; nacks, extensions and ends of leases
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
@@ -45,18 +47,13 @@
 //	probe.go      the probes of an open breaker; failing_member.go  retries that avoid a broken member
 //	scope.go      pulls of only some partitions; isolation.go  last attempts
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
-//	shared.go     what a pull takes; share.go  lease entries; ack_leases.go  acks that name deliveries
-//	detached.go   pulls of consumers without heartbeats; offset_sets.go  conversions for package lease
-//	buffered.go   members that reconnect; exactly_once.go  confirmed acks, nacks and extensions
+//	ack_leases.go acks that name deliveries; exactly_once.go  changes of that setting
+//	detached.go   pulls of consumers without heartbeats; share_flow.go  pulls of Kafka's share consumers
 //	unread.go     the send window and the short leases of Pub/Sub streams
 //	seek_wait.go  the wait for running handlers after a seek
 //
-// The replicated state has one released layout for both modes, so Apply still tells them apart.
-//
 // # Duties
 //
-//   - Apply reads state and entry, nothing else. A command that no longer fits
-//     the state changes nothing.
 //   - What changes state is answered after it was applied; what is read for
 //     others' eyes (deliveries, descriptions) is answered after a ReadIndex, so
 //     a leader that was replaced without knowing cannot hand out what is acked. So
@@ -68,24 +65,15 @@
 //
 // # Invariants
 //
-//   - A partition has one owner, and its owner is a member. Whenever the owner
-//     changes, a seek moves the cursor or a message is skipped, the generation rises
-//     by one and the partition's fence becomes the new generation: (partition, fence)
-//     names one owner for ever.
-//   - 1 <= fence <= generation.
-//   - What is acked ahead of a cursor lies above it, in ranges that do not touch;
-//     none is forgotten. Of an ack that would leave too many of them, the part that
-//     fits is applied (partial_ack.go), and the ack is reported as throttled.
+// These add to the invariants of package state.
+//
 //   - What a filter does not want is taken as acked when a pull went over it.
-//   - A cursor falls by a seek only. An ack is accepted iff its member owns the
-//     partition and fence <= ack's generation <= generation.
 //   - In the leader's memory cursor <= leased <= delivered and position <= delivered.
 //   - A message comes again after a nack, or when its lease or its member's session
 //     ends; then, and only of the nacked or the first unacked one, an attempt is
 //     counted, in replicated state, until it is acked or a seek moves the cursor.
 //     A delivery counts one at most, in however many ways it ends at once.
 //     What was given from there on is void: it comes again in order.
-//   - A failure uses no attempt during a pause, or if the circuit breaker excuses it.
 //   - No member is given more messages than the limit, however it pulls.
 //   - A message whose attempts are used up is moved in two steps, and nothing goes
 //     out beyond it meanwhile: the entry that begins the move carries the message

@@ -4,6 +4,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A member that stops gracefully drains: it finishes its running handlers, and then leaves. Its reports say so, and
@@ -25,7 +26,7 @@ func checkDrain(d *call.Drain) *model.Error {
 }
 
 // noteDrain acts on the drain in a member's report.
-func (m *Machine) noteDrain(h host.Group, st *subscription, s *session, req *call.ReportMember) {
+func (m *Machine) noteDrain(h host.Group, st *state.Subscription, s *session, req *call.ReportMember) {
 	d := req.Report.Drain
 	if d == nil {
 		s.drain = nil
@@ -35,31 +36,33 @@ func (m *Machine) noteDrain(h host.Group, st *subscription, s *session, req *cal
 		return
 	}
 	s.drain = &drain{started: d.Started, busy: setOf(d.Busy)}
-	if !st.shared() {
+	if !st.Shared() {
 		return
 	}
-	c := &returnCommand{id: st.id, limit: maxFailed}
+	c := &state.ReturnCommand{ID: st.ID(), Limit: state.MaxFailed}
 	for i, o := range d.Unstarted {
-		item := returned{o.Partition, req.Generation, o.Offset, d.Deliveries[i]}
-		if held, _ := st.returned(&item); held.Session == s.joined {
-			c.items = append(c.items, item)
+		item := state.Returned{
+			Partition: o.Partition, Generation: req.Generation, Offset: o.Offset, Delivery: d.Deliveries[i],
+		}
+		if held, _ := st.Returned(&item); held.Session == s.joined {
+			c.Items = append(c.Items, item)
 		}
 	}
-	if len(c.items) > 0 {
+	if len(c.Items) > 0 {
 		m.propose(h, c)
 	}
 }
 
 // givesUpPartitions reports whether a member is to get no partitions, and to keep only its busy ones. A static member
 // is expected back, and keeps its place.
-func (d *orderedDelivery) givesUpPartitions(mb member) bool {
-	s := d.ls.sessions[mb.id]
-	return s != nil && s.drain != nil && !mb.static
+func (d *orderedDelivery) givesUpPartitions(mb state.Member) bool {
+	s := d.ls.sessions[mb.ID()]
+	return s != nil && s.drain != nil && !mb.Static()
 }
 
 // isKeptByDrain reports whether a draining member still needs a partition. No deadline applies, because the member's
 // own timeout for stopping limits its handlers.
 func (d *orderedDelivery) isKeptByDrain(p model.Partition) bool {
-	s := d.ls.sessions[d.st.partitions[p].owner]
+	s := d.ls.sessions[d.st.Partition(p).Owner()]
 	return s != nil && s.drain != nil && s.drain.busy[p]
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
-	"github.com/tapedeck/tapedeck/core/wire"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A subscription that nobody used for as long as its settings say is deleted in
@@ -30,102 +30,39 @@ const (
 	endAgain = 500 * time.Millisecond
 )
 
-// useCommand takes in that a definition was changed or made again, or records other use.
-type useCommand struct {
-	id      model.SubscriptionID
-	changed uint64
-}
-
-// expireCommand ends a subscription that was not used for so long, if it was not.
-type expireCommand struct {
-	id      model.SubscriptionID
-	changed uint64
-	unused  time.Duration
-}
-
-func (*useCommand) kind() kind    { return kindUse }
-func (*expireCommand) kind() kind { return kindExpire }
-
-// Code implements wire.Coder.
-func (v *useCommand) Code(c *wire.Codec) {
-	wire.Uint(c, &v.id)
-	wire.Uint(c, &v.changed)
-}
-
-// Code implements wire.Coder.
-func (v *expireCommand) Code(c *wire.Codec) {
-	wire.Uint(c, &v.id)
-	wire.Uint(c, &v.changed)
-	c.Duration(&v.unused)
-}
-
-// use finds a subscription for what somebody asks of it; nil: there is none.
-func (s *state) use(id model.SubscriptionID) *subscription {
-	sub := s.subscriptions[id]
-	if sub != nil {
-		sub.used = s.clock.Aged
-	}
-	return sub
-}
-
-// unusedAt says how long nobody used a subscription when the age clock shows aged.
-// Whoever is a member uses it, and a dead letter on its way is still to arrive. A paused one waits for its operator.
-func (s *subscription) unusedAt(aged model.Wall) time.Duration {
-	moving := func(p partition) bool { return p.letters.move != nil }
-	if len(s.members) > 0 || s.pause.on || slices.ContainsFunc(s.partitions, moving) {
-		return 0
-	}
-	return time.Duration(aged - s.used)
-}
-
-func (v *useCommand) apply(s *state) outcome {
-	if sub := s.use(v.id); sub != nil && v.changed > sub.changed {
-		sub.changed, sub.ending = v.changed, false
-	}
-	return outcome{}
-}
-
-func (v *expireCommand) apply(s *state) outcome {
-	sub := s.subscriptions[v.id]
-	if sub != nil && sub.changed == v.changed && sub.unusedAt(s.clock.Aged) >= v.unused {
-		sub.ending = true
-	}
-	return outcome{}
-}
-
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(given group.Host) {
 	h := m.host.Of(given)
 	m.groups.RecordClock(h)
-	if l := m.lead; l != nil && len(m.state.subscriptions) > 0 && l.source.NeedsEntry(h, &l.clock) {
-		m.propose(h, &useCommand{}) // no subscription has the ID 0
+	if l := m.lead; l != nil && m.state.Len() > 0 && l.source.NeedsEntry(h, &l.clock) {
+		m.propose(h, &state.UseCommand{}) // no subscription has the ID 0
 	}
 }
 
 // unused is what unusedAt will say of an entry that is proposed now.
-func (m *Machine) unused(h host.Group, st *subscription) time.Duration {
-	return st.unusedAt(m.age(h))
+func (m *Machine) unused(h host.Group, st *state.Subscription) time.Duration {
+	return st.UnusedAt(m.age(h))
 }
 
 // expired says that a subscription was not used for so long that it may go. It says
 // so, too, when the age clock stands still since an entry whose time was not to be
 // trusted: the next one gets it going, and finds the subscription young.
-func (m *Machine) expired(h host.Group, st *subscription, after time.Duration) bool {
-	sameAck := func(w *wait) bool { return w.id == st.id }
-	if _, to := m.letterTopic(h, st); to && len(m.lead.subscription(st.id).burials) > 0 {
+func (m *Machine) expired(h host.Group, st *state.Subscription, after time.Duration) bool {
+	sameAck := func(w *wait) bool { return w.id == st.ID() }
+	if _, to := m.letterTopic(h, st); to && len(m.lead.subscription(st.ID()).burials) > 0 {
 		return false // a message that is out of attempts waits to be moved
 	}
 	if tier.SettingsOf(h.Catalog()).Restoring {
 		return false // no client can use it yet
 	}
-	return after > 0 && !st.ending && len(st.members) == 0 && !st.pause.on && h.WallTrusted() &&
+	return after > 0 && !st.Ending() && len(st.Members()) == 0 && !st.Pause().On && h.WallTrusted() &&
 		h.Now() >= m.returned(after) &&
 		(m.unused(h, st) >= after || m.lead.clock.Untrusted) && !slices.ContainsFunc(m.lead.acks, sameAck)
 }
 
 // expiry is when to look whether a subscription expired.
-func (m *Machine) expiry(h host.Group, st *subscription, after time.Duration) model.Mono {
-	if after == 0 || st.ending || len(st.members) > 0 {
+func (m *Machine) expiry(h host.Group, st *state.Subscription, after time.Duration) model.Mono {
+	if after == 0 || st.Ending() || len(st.Members()) > 0 {
 		return model.Never
 	}
 	left := min(max(after-m.unused(h, st), time.Second), expiryLook)
@@ -140,14 +77,14 @@ func (m *Machine) returned(after time.Duration) model.Mono {
 // watch takes subscriptions that may expire over from their definitions: one that
 // nobody ever used has no request to bring it here.
 func (m *Machine) watch(h host.Group) {
-	m.lead.catalogWasBehind = h.Catalog().Version() < m.state.dropped
+	m.lead.catalogWasBehind = h.Catalog().Version() < m.state.Dropped()
 	for _, def := range h.Catalog().Subscriptions() {
 		m.watchOne(h, def)
 	}
 }
 
 func (m *Machine) watchOne(h host.Group, def *model.Subscription) {
-	if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 && m.state.subscriptions[def.ID] == nil {
+	if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 && m.state.Subscription(def.ID) == nil {
 		m.lead.subscription(def.ID)
 		m.advance(h, def.ID)
 	}
@@ -155,14 +92,14 @@ func (m *Machine) watchOne(h host.Group, def *model.Subscription) {
 
 // end asks meta to delete a subscription that expired, until the catalog says what
 // became of it.
-func (m *Machine) end(h host.Group, st *subscription, ls *leadSubscription) {
-	if !st.ending || ls.ending != 0 || h.Now() < ls.endAt {
+func (m *Machine) end(h host.Group, st *state.Subscription, ls *leadSubscription) {
+	if !st.Ending() || ls.ending != 0 || h.Now() < ls.endAt {
 		return
 	}
 	m.lastAsk++
 	ls.ending = m.lastAsk
-	m.lead.asked[ls.ending] = asked{id: st.id, ending: true}
-	h.Ask(ls.ending, model.MetaGroup, &call.ExpireSubscription{ID: st.id, Changed: st.changed})
+	m.lead.asked[ls.ending] = asked{id: st.ID(), ending: true}
+	h.Ask(ls.ending, model.MetaGroup, &call.ExpireSubscription{ID: st.ID(), Changed: st.Changed()})
 }
 
 func (m *Machine) endAsked(h host.Group, id model.SubscriptionID, ls *leadSubscription) {
@@ -171,10 +108,10 @@ func (m *Machine) endAsked(h host.Group, id model.SubscriptionID, ls *leadSubscr
 }
 
 // expireApplied tells the operator.
-func (m *Machine) expireApplied(h host.Group, c *expireCommand) {
-	if st := m.state.subscriptions[c.id]; st != nil && st.ending {
+func (m *Machine) expireApplied(h host.Group, c *state.ExpireCommand) {
+	if st := m.state.Subscription(c.ID); st != nil && st.Ending() {
 		h.Probe(probe.SubscriptionExpired)
-		h.Note(fmt.Sprintf("subscription %s is expiring after %v without use", st.ref, c.unused))
+		h.Note(fmt.Sprintf("subscription %s is expiring after %v without use", st.Ref(), c.Unused))
 	}
-	m.structuralApplied(h, c.id)
+	m.structuralApplied(h, c.ID)
 }

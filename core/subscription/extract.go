@@ -42,7 +42,7 @@ func (m *Machine) extract(h host.Group, ask uint64, a asked, offset model.Offset
 	}
 	out := &extracted{ReadResult: res, offset: offset, appendTime: v.AppendTime(), source: v}
 	h.Submit(&work.Job{
-		Flow: work.Flow{Topic: m.state.subscriptions[a.id].topic}, Bytes: v.ExpandedSize(), Held: len(v),
+		Flow: work.Flow{Topic: m.state.Subscription(a.id).Topic()}, Bytes: v.ExpandedSize(), Held: len(v),
 		Inline:   v.Compression() == batch.None && len(v) <= work.InlineBytes,
 		Run:      func() { out.message, out.decodeError = messageOrFragment(v, offset, unpack) },
 		Done:     func() { m.AskDone(h, ask, out, nil) },

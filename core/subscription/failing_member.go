@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A broken member fails each message at once, so it is always free, and would use up all attempts while others work.
@@ -107,8 +108,8 @@ func (o *outcomes) nacked(now model.Mono, delivery uint64, heldFor time.Duration
 }
 
 // succeeded implements delivery.
-func (d *sharedDelivery) succeeded(now model.Mono, at place) {
-	held := d.st.partitions[at.partition].leases.Find(at.offset)
+func (d *sharedDelivery) succeeded(now model.Mono, at state.Place) {
+	held := d.st.Partition(at.Partition).Leases().Find(at.Offset)
 	c := d.workers[held.Session]
 	if c == nil || !held.State.HasLease() {
 		return
@@ -119,14 +120,14 @@ func (d *sharedDelivery) succeeded(now model.Mono, at place) {
 }
 
 // succeeded implements delivery. Only a partition's owner can retry its messages.
-func (*orderedDelivery) succeeded(model.Mono, place) {}
+func (*orderedDelivery) succeeded(model.Mono, state.Place) {}
 
 // noteFailures charges nacked messages to the members that hold them. An outdated nack says nothing about those.
-func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
-	isCharged := map[place]bool{} // a nack can name a message twice
+func (d *sharedDelivery) noteFailures(now model.Mono, items []state.Returned) {
+	isCharged := map[state.Place]bool{} // a nack can name a message twice
 	for i := range items {
-		at := place{items[i].partition, items[i].offset}
-		held, _ := d.st.returned(&items[i])
+		at := state.Place{Partition: items[i].Partition, Offset: items[i].Offset}
+		held, _ := d.st.Returned(&items[i])
 		c := d.workers[held.Session]
 		if c == nil || isCharged[at] {
 			continue
@@ -139,8 +140,8 @@ func (d *sharedDelivery) noteFailures(now model.Mono, items []returned) {
 			d.newMemberFailedAt = now
 		}
 		// Retries go to idle members, so a few bad messages would make all of those count as failing.
-		note := d.noted(items[i].partition).notes.find(items[i].offset)
-		if isNew || !note.hasFailedOnTwoOthers(d.st.nameOf(held.Session)) {
+		note := d.noted(items[i].Partition).notes.find(items[i].Offset)
+		if isNew || !note.hasFailedOnTwoOthers(d.st.NameOf(held.Session)) {
 			c.outcomes.nacked(now, held.Delivery, now.Sub(leasedAt))
 		}
 	}
@@ -160,18 +161,18 @@ func (n *failureNote) hasFailedOnTwoOthers(member model.MemberID) bool {
 }
 
 // noteReturns marks the streams and share consumers whose leases are about to end without an ack.
-func (d *sharedDelivery) noteReturns(now model.Mono, items []returned) {
+func (d *sharedDelivery) noteReturns(now model.Mono, items []state.Returned) {
 	for i := range items {
-		held, _ := d.st.returned(&items[i])
+		held, _ := d.st.Returned(&items[i])
 		c := d.workers[held.Session]
 		if c == nil || !held.Policy.OutlivesSession {
 			continue
 		}
-		if c.client == nil && !d.st.session(held.Session).isShareConsumer() {
+		if c.client == nil && !d.st.Session(held.Session).IsShareConsumer() {
 			continue
 		}
 		isFirstReturn := !c.outcomes.mayBeStopping()
-		c.outcomes.nackedAfter = d.st.deliveries
+		c.outcomes.nackedAfter = d.st.Deliveries()
 		c.outcomes.returnedAt = now
 		if isFirstReturn {
 			d.suspectStreams(now)
@@ -198,12 +199,12 @@ func (d *sharedDelivery) suspectStreams(now model.Mono) {
 
 // inheritMembers starts a leadership, in which no member has shown anything yet. Any Pub/Sub stream may be stopping.
 func (d *sharedDelivery) inheritMembers(now model.Mono) {
-	for i := range d.st.members {
-		if mb := &d.st.members[i]; mb.consumer == call.ConsumerPubSubStream {
-			d.workers[mb.joined] = &competing{client: newStreamClient(mb), outcomes: outcomes{probationFrom: model.Never}}
+	for i := range d.st.Members() {
+		if mb := &d.st.Members()[i]; mb.Consumer() == call.ConsumerPubSubStream {
+			d.workers[mb.Joined()] = &competing{client: newStreamClient(mb), outcomes: outcomes{probationFrom: model.Never}}
 		}
 	}
-	if d.st.hasFailures() {
+	if d.st.HasFailures() {
 		d.inheritedFailuresAt = now
 		d.newMemberFailedAt = now
 	}
@@ -228,7 +229,7 @@ func (c *competing) canTakeRetry(now model.Mono) bool {
 
 // prefersIdleMember reports whether several members may be stopping, while another waits for a retry and holds nothing.
 func (d *sharedDelivery) prefersIdleMember(now model.Mono, b *backlog) bool {
-	if !d.st.hasFailures() {
+	if !d.st.HasFailures() {
 		return false // the common case visits no member
 	}
 	if stopping, _ := d.countStopping(now); stopping < minStopping {
@@ -242,19 +243,10 @@ func (d *sharedDelivery) prefersIdleMember(now model.Mono, b *backlog) bool {
 	return false
 }
 
-func (s *subscription) hasFailures() bool {
-	for i := range s.partitions {
-		if len(s.partitions[i].failed) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // minDelay implements delivery.
-func (d *sharedDelivery) minDelay(h host.Group, f *failure, t *terms) time.Duration {
+func (d *sharedDelivery) minDelay(h host.Group, f *state.Failure, t *terms) time.Duration {
 	// A subscriber that restarts at a fixed interval would otherwise get the message each time that it is stopping.
-	if f.cause == causeTimedOut && f.attempts > 1 && d.mayHaveStoppingStream() {
+	if f.Cause() == state.CauseTimedOut && f.Attempts() > 1 && d.mayHaveStoppingStream() {
 		return time.Duration(h.Rand() % uint64(maxExpiryJitter))
 	}
 	if !t.isLastAttempt(f) {
@@ -262,14 +254,14 @@ func (d *sharedDelivery) minDelay(h host.Group, f *failure, t *terms) time.Durat
 	}
 	// If many members stop at once, each attempt can go to another one that has not shown it yet, within a fraction of
 	// a second.
-	if stopping, others := d.countStopping(h.Now()); stopping >= max(int(f.attempts), minStopping) && others > 1 {
+	if stopping, others := d.countStopping(h.Now()); stopping >= max(int(f.Attempts()), minStopping) && others > 1 {
 		return nackTime
 	}
 	return 0
 }
 
 // minDelay implements delivery.
-func (*orderedDelivery) minDelay(host.Group, *failure, *terms) time.Duration { return 0 }
+func (*orderedDelivery) minDelay(host.Group, *state.Failure, *terms) time.Duration { return 0 }
 
 func (d *sharedDelivery) mayHaveStoppingStream() bool {
 	for _, c := range d.workers { // order: any one decides
@@ -322,7 +314,7 @@ func (c *competing) hasStayedIdle(now model.Mono, held memberBacklog) bool {
 
 // awaitsWorkingMember reports whether a member that may work is absent or not known yet.
 func (d *sharedDelivery) awaitsWorkingMember(now model.Mono, c *competing) bool {
-	if len(d.st.members) > 1 && isWithin(d.inheritedFailuresAt, now, nackTime) {
+	if len(d.st.Members()) > 1 && isWithin(d.inheritedFailuresAt, now, nackTime) {
 		return true
 	}
 	other := d.lastToSucceed
@@ -372,19 +364,19 @@ const (
 
 // hasHealthyMember reports whether a member is neither failing nor stopping, and takes messages.
 func (d *sharedDelivery) hasHealthyMember(now model.Mono, b *backlog, choice memberChoice) bool {
-	for i := range d.st.members {
-		mb := &d.st.members[i]
-		held := b.member(mb.joined)
+	for i := range d.st.Members() {
+		mb := &d.st.Members()[i]
+		held := b.member(mb.Joined())
 		var seen outcomes
 		var askedAt model.Mono
-		if c := d.workers[mb.joined]; c != nil {
+		if c := d.workers[mb.Joined()]; c != nil {
 			seen = c.outcomes
 			askedAt = c.pulls.askedAt
 		}
 		// Between a long job's ack and its next pull, a member holds nothing and has not asked for long.
 		isAsking := isWithin(max(askedAt, seen.ackedAt), now, trialInterval)
 		isWorking := held.leased > 0 && now.Sub(held.since) < d.hungAfter()
-		isStopping := d.ls.sessions[mb.id].drain != nil || seen.mayBeStopping()
+		isStopping := d.ls.sessions[mb.ID()].drain != nil || seen.mayBeStopping()
 		isChosen := choice == anyMember || seen.isProven(now, held)
 		if isChosen && !seen.isFailing() && !isStopping && (isAsking || isWorking) {
 			return true
@@ -400,14 +392,14 @@ func (d *sharedDelivery) offerTrial(h host.Group, c *competing, t *terms) []offe
 	}
 	var least *call.PartitionOffset
 	var leastAttempts uint32
-	for i := range d.st.partitions {
+	for i := range d.st.Partitions() {
 		p := model.Partition(i)
 		if !t.scope.Has(p) {
 			continue
 		}
 		for _, x := range d.retriable(h, p, t) {
-			for o := x.from; o < x.to; o++ {
-				if attempts := d.st.partitions[p].attempts(o); least == nil || attempts < leastAttempts {
+			for o := x.From; o < x.To; o++ {
+				if attempts := d.st.Partition(p).Attempts(o); least == nil || attempts < leastAttempts {
 					least, leastAttempts = &call.PartitionOffset{Partition: p, Offset: o}, attempts
 				}
 			}

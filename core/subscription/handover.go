@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A fence makes the coordinator refuse a member's acks, but it does not stop the member's handlers. A member that sends
@@ -15,17 +16,19 @@ import (
 // Either wait ends after an ack deadline. None of this is replicated.
 
 // serveReport extends a member's leases, and responds with its assignment.
-func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.ReportMember) {
+func (m *Machine) serveReport(
+	h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.ReportMember,
+) {
 	if err := cmp.Or(checkExtension(req.Extension), checkDrain(req.Report.Drain)); err != nil {
 		m.finish(h, w, nil, err)
 		return
 	}
-	if st.member(req.Member) == nil || ls.leavingNow(req.Member) {
-		m.confirm(h, w, nil, st.sessionOver(req.Member))
+	if st.Member(req.Member) == nil || ls.leavingNow(req.Member) {
+		m.confirm(h, w, nil, sessionOver(st, req.Member))
 		return
 	}
-	t := m.terms(h, st.id)
-	assignment := &call.Assignment{Generation: st.generation, ValidFor: min(t.session, t.ack)}
+	t := m.terms(h, st.ID())
+	assignment := &call.Assignment{Generation: st.Generation(), ValidFor: min(t.session, t.ack)}
 	extended, err := m.extendLeases(h, st, ls, &req.ExtendLeases)
 	if err != nil {
 		m.finish(h, w, nil, err)
@@ -33,12 +36,12 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	}
 	assignment.Expired = extended.expired
 	assignment.Skipped = ls.skips.list(h.Now(), t.session)
-	assignment.Paused = st.pause.on
-	assignment.AcceptsUnstarted = st.shared()
+	assignment.Paused = st.Pause().On
+	assignment.AcceptsUnstarted = st.Shared()
 	if req.Extension != 0 {
 		assignment.ValidFor = min(assignment.ValidFor, req.Extension)
 	}
-	if extended.expiring && st.keyed {
+	if extended.expiring && st.Keyed() {
 		assignment.ValidFor = 0 // later messages of the key, which are not listed yet, will come back with it
 	}
 	session := ls.sessions[req.Member]
@@ -50,7 +53,7 @@ func (m *Machine) serveReport(h host.Group, w *wait, st *subscription, ls *leadS
 	m.noteDrain(h, st, session, req)
 	m.finishExtend(h, w, st, req.Member, extended.entry, assignment)
 	if d.awaitsMembers() || req.Report.Drain != nil {
-		m.advance(h, st.id)
+		m.advance(h, st.ID())
 	}
 }
 
@@ -78,7 +81,7 @@ func (d *orderedDelivery) report(h host.Group, req *call.ReportMember, t *terms)
 		if knowsFence := req.Report.Generation >= mem.fence; knowsFence {
 			last, holdsAny := lastHeld[p]
 			isFromEarlierLeader := holdsAny && last >= mem.delivered
-			wasSkippedEarlier := holdsAny && mem.inherited && last < d.st.partitions[p].cursor
+			wasSkippedEarlier := holdsAny && mem.inherited && last < d.st.Partition(p).Cursor()
 			mem.unaccounted = stale[p] || isFromEarlierLeader || wasSkippedEarlier
 			mem.reportedEnd = 0
 			if holdsAny {
@@ -110,11 +113,11 @@ func setOf[T comparable](values []T) map[T]bool {
 
 // isDrained reports whether a moving partition's owner has finished with it.
 func (d *orderedDelivery) isDrained(p model.Partition) bool {
-	mem, part := d.at(p), &d.st.partitions[p]
-	if s := d.ls.sessions[part.owner]; s == nil || !s.reports {
+	mem, part := d.at(p), d.st.Partition(p)
+	if s := d.ls.sessions[part.Owner()]; s == nil || !s.reports {
 		return mem.out(part) == 0 // this owner would never release it
 	}
 	// A message that came back is no longer out, but the handler of its batch may still run.
-	allAcked := mem.delivered <= part.cursor
+	allAcked := mem.delivered <= part.Cursor()
 	return mem.handover.released || (allAcked && !mem.unaccounted && !mem.skippedOut)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // progress is when a member last did what a healthy one does.
@@ -43,28 +44,28 @@ func (s *session) stalledFor(status memberStatus, now model.Mono, ack time.Durat
 	return 0
 }
 
-func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *leadSubscription) {
-	t := m.terms(h, st.id)
-	resp := &call.Description{Generation: st.generation}
-	if t.unused > 0 && len(st.members) == 0 {
+func (m *Machine) finishDescribe(h host.Group, w *wait, st *state.Subscription, ls *leadSubscription) {
+	t := m.terms(h, st.ID())
+	resp := &call.Description{Generation: st.Generation()}
+	if t.unused > 0 && len(st.Members()) == 0 {
 		resp.ExpiresIn = max(1, t.unused-m.unused(h, st))
 	}
-	for i := range st.members {
-		mb := &st.members[i]
+	for i := range st.Members() {
+		mb := &st.Members()[i]
 		status := m.delivery(st).memberStatus(h, mb)
-		state := call.MemberState{ID: mb.id, Static: mb.static, Partitions: slices.Clone(status.partitions),
+		member := call.MemberState{ID: mb.ID(), Static: mb.Static(), Partitions: slices.Clone(status.partitions),
 			Leased: status.leased}
-		if s := ls.sessions[mb.id]; s != nil {
-			state.IdleFor, state.StalledFor = int64(h.Now().Sub(s.heard)), s.stalledFor(status, h.Now(), t.ack)
+		if s := ls.sessions[mb.ID()]; s != nil {
+			member.IdleFor, member.StalledFor = int64(h.Now().Sub(s.heard)), s.stalledFor(status, h.Now(), t.ack)
 		}
-		resp.Members = append(resp.Members, state)
+		resp.Members = append(resp.Members, member)
 	}
 	for i, status := range m.partitionStatuses(h, st) {
-		p, part := model.Partition(i), &st.partitions[i]
-		state := call.CursorState{Partition: p, Cursor: part.cursor, Owner: part.owner, Fence: part.fence,
-			Leased: status.leased, Returned: part.returned}
-		state.Obstacle, state.Waits = m.scope(st).obstacle(h, p, status.limit, &t)
-		resp.Cursors = append(resp.Cursors, state)
+		p, part := model.Partition(i), &st.Partitions()[i]
+		cursor := call.CursorState{Partition: p, Cursor: part.Cursor(), Owner: part.Owner(), Fence: part.Fence(),
+			Leased: status.leased, Returned: part.Returned()}
+		cursor.Obstacle, cursor.Waits = m.scope(st).obstacle(h, p, status.limit, &t)
+		resp.Cursors = append(resp.Cursors, cursor)
 	}
 	m.scope(st).describeHealth(h, resp)
 	m.scope(st).describeLosses(h, resp)
@@ -74,14 +75,14 @@ func (m *Machine) finishDescribe(h host.Group, w *wait, st *subscription, ls *le
 
 // obstacle returns what holds up a partition's delivery, and its text for call.CursorState.Waits.
 func (s scope) obstacle(h host.Group, p model.Partition, l limit, t *terms) (call.Obstacle, string) {
-	part := &s.st.partitions[p]
+	part := s.st.Partition(p)
 	if text := cmp.Or(s.m.waits(h, s.st, s.ls.burials[p]), s.ls.describeSlowRead(h, s.st, p)); text != "" {
 		return call.Obstacle{Kind: call.ObstacleFault}, text
 	}
 	if l != noLimit {
 		return call.Obstacle{Kind: call.ObstacleLimit, Limit: limitNames[l]}, s.m.explain(l, part, t)
 	}
-	until := s.noted(p).delayEnd(part.cursor)
+	until := s.noted(p).delayEnd(part.Cursor())
 	if until <= h.Now() {
 		return call.Obstacle{}, ""
 	}
@@ -123,30 +124,30 @@ type PartitionView struct {
 
 // Each shows every subscription, by id, on any replica.
 func (m *Machine) Each(f func(id model.SubscriptionID, v View)) {
-	for _, id := range m.state.ids() {
-		s := m.state.subscriptions[id]
-		v := View{Ref: s.ref, Topic: s.topic, Shared: s.shared(), Generation: s.generation,
-			Members: make([]MemberView, 0, len(s.members)), Partitions: make([]PartitionView, 0, len(s.partitions))}
-		for _, mb := range s.members {
-			own, _ := s.held(mb.joined)
-			v.Members = append(v.Members, MemberView{mb.id, mb.static, mb.joined, own})
+	for _, id := range m.state.IDs() {
+		s := m.state.Subscription(id)
+		v := View{Ref: s.Ref(), Topic: s.Topic(), Shared: s.Shared(), Generation: s.Generation(),
+			Members: make([]MemberView, 0, len(s.Members())), Partitions: make([]PartitionView, 0, len(s.Partitions()))}
+		for _, mb := range s.Members() {
+			own, _ := s.Held(mb.Joined())
+			v.Members = append(v.Members, MemberView{mb.ID(), mb.Static(), mb.Joined(), own})
 		}
-		for _, p := range s.partitions {
-			v.Returned += p.returned
-			v.Partitions = append(v.Partitions, PartitionView{p.cursor, p.owner, p.fence,
-				p.acked.within(p.cursor, math.MaxUint64)})
+		for _, p := range s.Partitions() {
+			v.Returned += p.Returned()
+			v.Partitions = append(v.Partitions, PartitionView{p.Cursor(), p.Owner(), p.Fence(),
+				p.Acked().Within(p.Cursor(), math.MaxUint64)})
 		}
 		v.Held = m.held(id)
-		v.Lost = s.losses.Count
+		v.Lost = s.Losses().Count
 		f(id, v)
 	}
 }
 
 // AppendCursors appends a subscription's cursors by partition, or nothing if this replica does not know it.
 func (m *Machine) AppendCursors(to []model.Offset, id model.SubscriptionID) []model.Offset {
-	if s := m.state.subscriptions[id]; s != nil {
-		for i := range s.partitions {
-			to = append(to, s.partitions[i].cursor)
+	if s := m.state.Subscription(id); s != nil {
+		for i := range s.Partitions() {
+			to = append(to, s.Partitions()[i].Cursor())
 		}
 	}
 	return to

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // With key order, a key stays with its member for as long as that has a lease on it. A busy member is refilled before
@@ -88,8 +89,8 @@ type keyUser struct {
 // keyUsers returns nil unless a member could take keys and one is busy.
 func (d *sharedDelivery) keyUsers(b *backlog, now model.Mono) (users []keyUser) {
 	hasTaker, hasBusy := false, false
-	for i := range d.st.members {
-		session := d.st.members[i].joined
+	for i := range d.st.Members() {
+		session := d.st.Members()[i].Joined()
 		held, c := b.member(session), d.workers[session]
 		if c == nil {
 			c = &competing{} // it has not pulled from this leader yet
@@ -121,8 +122,8 @@ type heldKeys struct {
 
 func (d *sharedDelivery) heldKeys() heldKeys {
 	held := heldKeys{map[uint64][]partitionKey{}, map[partitionKey]int{}}
-	for p := range d.st.partitions {
-		for l := range d.st.partitions[p].leases.Leases() {
+	for p := range d.st.Partitions() {
+		for l := range d.st.Partitions()[p].Leases().All() {
 			if l.Key == lease.NoKey {
 				continue
 			}
@@ -139,15 +140,17 @@ func (d *sharedDelivery) heldKeys() heldKeys {
 // findSurplus sets the keys that their members are not refilled with. b must have its leases.
 func (d *sharedDelivery) findSurplus(h host.Group, b *backlog) {
 	users := d.keyUsers(b, h.Now())
-	hasLimit := func(mb member) bool { return d.workers[mb.joined] != nil && d.workers[mb.joined].keyLimit > 0 }
-	if users == nil && !slices.ContainsFunc(d.st.members, hasLimit) {
+	hasLimit := func(mb state.Member) bool {
+		return d.workers[mb.Joined()] != nil && d.workers[mb.Joined()].keyLimit > 0
+	}
+	if users == nil && !slices.ContainsFunc(d.st.Members(), hasLimit) {
 		return
 	}
 	held := d.heldKeys()
 	b.keyLeases, b.surplus = held.leases, map[partitionKey]bool{}
-	for _, mb := range d.st.members {
-		for i := 0; hasLimit(mb) && i < len(held.bySession[mb.joined]); i++ {
-			if key := held.bySession[mb.joined][i]; held.leases[key] > d.workers[mb.joined].keyLimit/2 {
+	for _, mb := range d.st.Members() {
+		for i := 0; hasLimit(mb) && i < len(held.bySession[mb.Joined()]); i++ {
+			if key := held.bySession[mb.Joined()][i]; held.leases[key] > d.workers[mb.Joined()].keyLimit/2 {
 				b.surplus[key] = true
 			}
 		}
@@ -191,7 +194,7 @@ func (b *backlog) shareKeys(users []keyUser, held map[uint64][]partitionKey) {
 
 // dropSurplus removes from a pull the messages of surplus keys, those beyond its limit per key, and the heads beyond
 // its share. The later messages of a key are not leased without its head.
-func (l *leasePlan) dropSurplus(p *leasePull, keyLimit int) {
+func (l *leasePlan) dropSurplus(p *state.LeasePull, keyLimit int) {
 	b := l.backlog
 	if len(b.surplus) == 0 && keyLimit == 0 && l.maxHeads == noShareLimit {
 		return
@@ -203,7 +206,7 @@ func (l *leasePlan) dropSurplus(p *leasePull, keyLimit int) {
 		if b.surplus[key] || isAtLimit {
 			return false
 		}
-		if b.partitions[key.partition].heads.has(o) {
+		if b.partitions[key.partition].heads.Has(o) {
 			if headsLeft == 0 {
 				return false
 			}
@@ -212,23 +215,23 @@ func (l *leasePlan) dropSurplus(p *leasePull, keyLimit int) {
 		taken[key]++
 		return true
 	}
-	var kept []leaseSpan
+	var kept []state.LeaseSpan
 	hasDropped := false
-	for _, span := range p.spans {
-		from := span.from
-		for o := span.from; o <= span.to; o++ {
-			if o < span.to && admits(partitionKey{span.partition, span.keys[o-span.from]}, o) {
+	for _, span := range p.Spans {
+		from := span.From
+		for o := span.From; o <= span.To; o++ {
+			if o < span.To && admits(partitionKey{span.Partition, span.Keys[o-span.From]}, o) {
 				continue
 			}
-			hasDropped = hasDropped || o < span.to
+			hasDropped = hasDropped || o < span.To
 			if from < o {
-				kept = append(kept, span.slice(from, o))
+				kept = append(kept, span.Slice(from, o))
 			}
 			from = o + 1
 		}
 	}
 	if hasDropped {
 		l.scanKeys(p)
-		p.spans = kept
+		p.Spans = kept
 	}
 }

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
@@ -44,7 +47,7 @@ type lead struct {
 
 // proposal is a command under way and who waits for it.
 type proposal struct {
-	command command
+	command state.Command
 	waits   []*wait
 }
 
@@ -55,11 +58,11 @@ type leadSubscription struct {
 
 	settings     model.SubscriptionSettings // as last known
 	known        bool                       // they were, under this leader
-	busy         kind                       // structural command under way; 0: none
+	busy         state.Kind                 // structural command under way; 0: none
 	parked       []*wait
-	lingering    []*wait   // pulls that found nothing to get
-	joins        []joining // asked for, not yet proposed
-	leaves       []leaving
+	lingering    []*wait         // pulls that found nothing to get
+	joins        []state.Joining // asked for, not yet proposed
+	leaves       []state.Leaving
 	sessions     map[model.MemberID]*session
 	delivery     delivery   // see Machine.delivery
 	dropped      bool       // raft dropped the last structural proposal
@@ -76,9 +79,9 @@ type leadSubscription struct {
 	resumeAt  model.Mono // the end of a pause
 	skips     recentSkips
 	gate      breaker.Gate
-	blocking  *place // the last probe, if it has failed again and holds up other messages
+	blocking  *state.Place // the last probe, if it has failed again and holds up other messages
 
-	discarding bool       // a discardCommand is under way
+	discarding bool       // a state.DiscardCommand is under way
 	discardAt  model.Mono // when to propose one again that raft has dropped
 }
 
@@ -128,15 +131,23 @@ func (l *lead) subscription(id model.SubscriptionID) *leadSubscription {
 	return ls
 }
 
+// ids returns those of the subscriptions in memory, ascending. It allocates once, where slices.Sorted grows its result.
+func (l *lead) ids() []model.SubscriptionID {
+	// order: sorted below
+	ids := slices.AppendSeq(make([]model.SubscriptionID, 0, len(l.subscriptions)), maps.Keys(l.subscriptions))
+	slices.Sort(ids)
+	return ids
+}
+
 // syncSessions makes sessions those of the members there are. A new one begins now.
-func (ls *leadSubscription) syncSessions(st *subscription, now model.Mono) {
-	sessions := make(map[model.MemberID]*session, len(st.members))
-	for _, mb := range st.members {
-		s := ls.sessions[mb.id]
-		if s == nil || s.joined != mb.joined {
-			s = &session{joined: mb.joined, heard: now, progress: progress{now, now}, work: memberWork{settledAt: now}}
+func (ls *leadSubscription) syncSessions(st *state.Subscription, now model.Mono) {
+	sessions := make(map[model.MemberID]*session, len(st.Members()))
+	for _, mb := range st.Members() {
+		s := ls.sessions[mb.ID()]
+		if s == nil || s.joined != mb.Joined() {
+			s = &session{joined: mb.Joined(), heard: now, progress: progress{now, now}, work: memberWork{settledAt: now}}
 		}
-		sessions[mb.id] = s
+		sessions[mb.ID()] = s
 	}
 	ls.sessions = sessions
 }
@@ -151,17 +162,20 @@ func (ls *leadSubscription) renew(m model.MemberID, now model.Mono) {
 // leavingNow says whether a member's end is asked for or under way.
 func (ls *leadSubscription) leavingNow(m model.MemberID) bool {
 	s := ls.sessions[m]
-	return s != nil && (s.ending || slices.ContainsFunc(ls.leaves, func(l leaving) bool { return l.member == m }))
+	return s != nil && (s.ending || slices.ContainsFunc(ls.leaves, func(l state.Leaving) bool { return l.Member == m }))
 }
 
 // propose hands a command to raft and remembers who waits for it.
-func (m *Machine) propose(h host.Group, c command, waits ...*wait) bool {
+func (m *Machine) propose(h host.Group, c state.Command, waits ...*wait) bool {
 	l := m.lead
 	l.sequence++
 	at, untrusted := l.source.Stamp(h, &l.clock)
-	e := entry{header{l.origin, l.sequence, at, untrusted}, m.withReason(h, c, waits)}
+	e := state.Entry{
+		Header:  state.Header{Origin: l.origin, Sequence: l.sequence, At: at, Untrusted: untrusted},
+		Command: m.withReason(h, c, waits),
+	}
 	l.pending[l.sequence] = &proposal{command: c, waits: waits}
-	if !h.Propose(encode(&e)) {
+	if !h.Propose(wire.Encode(&e)) {
 		delete(l.pending, l.sequence)
 		return false
 	}
@@ -173,7 +187,7 @@ func (m *Machine) propose(h host.Group, c command, waits ...*wait) bool {
 }
 
 // proposeFor proposes what requests wait for; false: they were told to come again.
-func (m *Machine) proposeFor(h host.Group, c command, waits ...*wait) bool {
+func (m *Machine) proposeFor(h host.Group, c state.Command, waits ...*wait) bool {
 	if m.propose(h, c, waits...) {
 		return true
 	}
@@ -198,7 +212,7 @@ func (m *Machine) note(h host.Group, at model.Mono) {
 
 // noteDeadline finds when a subscription next needs a Tick.
 func (m *Machine) noteDeadline(h host.Group, id model.SubscriptionID) {
-	ls, st := m.lead.subscriptions[id], m.state.subscriptions[id]
+	ls, st := m.lead.subscriptions[id], m.state.Subscription(id)
 	if ls == nil {
 		return
 	}
@@ -219,13 +233,13 @@ func (m *Machine) noteDeadline(h host.Group, id model.SubscriptionID) {
 
 // deadline is the earliest end of a session, of a lease, or of a wait to give a
 // partition away.
-func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription) model.Mono {
-	at, t := model.Never, m.terms(h, st.id)
+func (m *Machine) deadline(h host.Group, st *state.Subscription, ls *leadSubscription) model.Mono {
+	at, t := model.Never, m.terms(h, st.ID())
 	if !ls.known {
 		at = h.Now().Add(proposeRetry)
 	}
-	for _, mb := range st.members {
-		if s := ls.sessions[mb.id]; s != nil && !s.ending {
+	for _, mb := range st.Members() {
+		if s := ls.sessions[mb.ID()]; s != nil && !s.ending {
 			at = min(at, s.end(t.session))
 		}
 	}
@@ -238,7 +252,7 @@ func (m *Machine) deadline(h host.Group, st *subscription, ls *leadSubscription)
 	if t.discards {
 		at = min(at, ls.discardAt)
 	}
-	if st.ending && ls.ending == 0 {
+	if st.Ending() && ls.ending == 0 {
 		at = min(at, ls.endAt)
 	}
 	return min(at, m.expiry(h, st, t.unused))

@@ -49,7 +49,7 @@ func (b *bench) keepAlive(d time.Duration, members ...model.MemberID) {
 
 func (b *bench) attempts(offsets ...model.Offset) (out []uint32) {
 	for _, o := range offsets {
-		out = append(out, b.machine().state.subscriptions[b.nextID].partitions[0].attempts(o))
+		out = append(out, b.machine().state.Subscription(b.nextID).Partition(0).Attempts(o))
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // limitGrace is how long a partition must be without a delivery before a limit is reported,
@@ -59,9 +60,9 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 	if m.lead == nil {
 		return
 	}
-	for _, id := range m.state.ids() {
-		st := m.state.subscriptions[id]
-		if len(st.members) == 0 {
+	for _, id := range m.state.IDs() {
+		st := m.state.Subscription(id)
+		if len(st.Members()) == 0 {
 			continue
 		}
 		for _, status := range m.partitionStatuses(m.host.Of(h), st) {
@@ -73,16 +74,16 @@ func (m *Machine) CountLimits(h group.Host, counts *LimitCounts) {
 }
 
 // partitionStatuses returns the status of each partition, with the limit that stops its delivery.
-func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionStatus {
-	ls, t := m.lead.subscription(st.id), m.terms(h, st.id)
-	limited, out := m.memberLimits(h, st, &t), make([]partitionStatus, len(st.partitions))
-	for p := range st.partitions {
-		part, status := &st.partitions[p], m.delivery(st).partitionStatus(model.Partition(p), limited, &t)
+func (m *Machine) partitionStatuses(h host.Group, st *state.Subscription) []partitionStatus {
+	ls, t := m.lead.subscription(st.ID()), m.terms(h, st.ID())
+	limited, out := m.memberLimits(h, st, &t), make([]partitionStatus, len(st.Partitions()))
+	for p := range st.Partitions() {
+		part, status := &st.Partitions()[p], m.delivery(st).partitionStatus(model.Partition(p), limited, &t)
 		switch {
 		// These two limits refuse acks while new messages are still delivered, so they have no grace period.
-		case len(part.acked) >= m.config.MaxAhead:
+		case len(part.Acked()) >= m.config.MaxAhead:
 			status.limit = limitAckedRanges
-		case len(part.acked) >= fewAhead && m.weight.bytes > m.config.StateBytes:
+		case len(part.Acked()) >= fewAhead && m.weight.bytes > m.config.StateBytes:
 			status.limit = limitStateBytes
 		case h.Now() < status.deliveredAt.Add(limitGrace) && ls.emptyAt < status.deliveredAt:
 			status.limit = noLimit
@@ -95,47 +96,48 @@ func (m *Machine) partitionStatuses(h host.Group, st *subscription) []partitionS
 // memberLimits has the members that cannot take more messages.
 type memberLimits map[model.MemberID]limit
 
-func (m *Machine) memberLimits(h host.Group, st *subscription, t *terms) memberLimits {
+func (m *Machine) memberLimits(h host.Group, st *state.Subscription, t *terms) memberLimits {
 	out, total := memberLimits{}, uint64(0)
-	for i := range st.members {
-		mb := &st.members[i]
+	for i := range st.Members() {
+		mb := &st.Members()[i]
 		status := m.delivery(st).memberStatus(h, mb)
 		total += status.leased
 		switch {
 		case status.leased >= t.member:
-			out[mb.id] = limitMemberInFlight
+			out[mb.ID()] = limitMemberInFlight
 		case status.isolated:
-			out[mb.id] = limitIsolation
+			out[mb.ID()] = limitIsolation
 		}
 	}
 	if t.total != 0 && total >= t.total {
-		for _, mb := range st.members {
-			out[mb.id] = limitInFlight
+		for _, mb := range st.Members() {
+			out[mb.ID()] = limitInFlight
 		}
 	}
 	return out
 }
 
 // explain describes a limit for a partition's error. It is empty for noLimit.
-func (m *Machine) explain(l limit, p *partition, t *terms) string {
+func (m *Machine) explain(l limit, p *state.Partition, t *terms) string {
 	var text string
 	switch l {
 	case noLimit:
 		return ""
 	case limitAckedRanges:
-		text = fmt.Sprintf("%d ranges are acknowledged ahead of the cursor; acknowledge offset %d", len(p.acked), p.cursor)
+		text = fmt.Sprintf("%d ranges are acknowledged ahead of the cursor; acknowledge offset %d",
+			len(p.Acked()), p.Cursor())
 	case limitStateBytes:
 		text = fmt.Sprintf("the coordinator's state exceeds %d bytes, which allows %d acknowledged ranges per partition; "+
-			"acknowledge offset %d or delete snapshots", m.config.StateBytes, fewAhead, p.cursor)
+			"acknowledge offset %d or delete snapshots", m.config.StateBytes, fewAhead, p.Cursor())
 	case limitInFlight:
 		text = fmt.Sprintf("the subscription has %d unacknowledged messages; acknowledge some or raise the limit", t.total)
 	case limitMemberInFlight:
 		text = fmt.Sprintf("each member that reads this partition has %d unacknowledged messages; "+
 			"acknowledge some or raise the limit", t.member)
 	case limitWindow:
-		leased := int(p.leased())
+		leased := int(p.Leased())
 		text = fmt.Sprintf("a partition tracks at most %d messages: %d are leased, %d wait for their key and %d have "+
-			"failed attempts; acknowledge some", t.maxWindow, leased, p.leases.Len()-leased, len(p.failed))
+			"failed attempts; acknowledge some", t.maxWindow, leased, p.Leases().Len()-leased, len(p.Failed()))
 	case limitIsolation:
 		text = "after a crash or an expired lease, a member gets one message at a time; acknowledge or nack the leased ones"
 	}
@@ -164,8 +166,8 @@ type weight struct {
 func (m *Machine) full(h host.Group) bool {
 	w, limit := &m.weight, m.config.StateBytes
 	grown := w.since > max(w.bytes/4, limit/16)
-	if grown || w.bytes > limit && w.since > 0 && h.Now() >= w.at.Add(holesRetry) {
-		*w = weight{bytes: len(m.state.encode(nil)), at: h.Now()}
+	if grown || w.bytes > limit && w.since > 0 && h.Now() >= w.at.Add(state.HolesRetry) {
+		*w = weight{bytes: len(m.state.Encode(state.Groups{})), at: h.Now()}
 	}
 	return w.bytes > limit
 }
@@ -181,7 +183,7 @@ func (m *Machine) aheadLimit(h host.Group) uint32 {
 }
 
 func (m *Machine) tooFull() *model.Error {
-	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, holesRetry,
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, state.HolesRetry,
 		"the coordinator is full, with %d bytes of out-of-order acks and cursors; acknowledge earlier messages, "+
 			"or delete snapshots", m.weight.bytes)
 }

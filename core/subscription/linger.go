@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A pull with nothing to get is held here until there is something: acks make
@@ -22,7 +23,7 @@ const streamRetry = 20 * time.Millisecond
 // linger holds a pull that has nothing to get, unless its wait is over, or half
 // of what may be held is held for such pulls already. False: it is to be answered.
 func (m *Machine) linger(
-	h host.Group, w *wait, mb *member, ls *leadSubscription, resp *call.Granted, session time.Duration,
+	h host.Group, w *wait, mb *state.Member, ls *leadSubscription, resp *call.Granted, session time.Duration,
 ) bool {
 	req := w.req.(*call.Grant)
 	if resp.Replay || len(resp.Ranges) > 0 || resp.Idle != nil {
@@ -37,7 +38,7 @@ func (m *Machine) linger(
 		return false
 	}
 	if w.until == 0 {
-		w.until, w.session = now.Add(min(patience, session/3, maxLinger)), mb.joined
+		w.until, w.session = now.Add(min(patience, session/3, maxLinger)), mb.Joined()
 	}
 	if resp.WaitLimit > 0 && req.Wait > 0 {
 		w.until = min(w.until, now.Add(resp.WaitLimit))
@@ -49,7 +50,7 @@ func (m *Machine) linger(
 // enqueue holds a request until w.until. It is served again whenever messages may be available.
 func (m *Machine) enqueue(h host.Group, w *wait, ls *leadSubscription) {
 	m.hold(w)
-	m.requeue(h, w, ls, min(w.until, m.nextChance(h, m.state.subscriptions[w.id])))
+	m.requeue(h, w, ls, min(w.until, m.nextChance(h, m.state.Subscription(w.id))))
 }
 
 // requeue appends a held request to the queue, which is looked at again no later than at.
@@ -91,7 +92,7 @@ func (m *Machine) wake(h host.Group, id model.SubscriptionID) {
 			continue
 		}
 		m.serve(h, w)
-		if n := len(ls.lingering); w.queued && n > 0 && ls.lingering[n-1] == w && !m.state.subscriptions[id].keyed {
+		if n := len(ls.lingering); w.queued && n > 0 && ls.lingering[n-1] == w && !m.state.Subscription(id).Keyed() {
 			stalled = append(stalled, w.req.(*call.Grant).Scope)
 		}
 		if w.parked && w.id != id && !slices.Contains(elsewhere, w.id) {
@@ -105,7 +106,7 @@ func (m *Machine) wake(h host.Group, id model.SubscriptionID) {
 
 // lingerEnd is when a pull that waits has to be looked at: when its wait ends, or
 // a pause does.
-func (m *Machine) lingerEnd(h host.Group, st *subscription, ls *leadSubscription) model.Mono {
+func (m *Machine) lingerEnd(h host.Group, st *state.Subscription, ls *leadSubscription) model.Mono {
 	at := model.Never
 	for _, w := range ls.lingering {
 		at = min(at, w.until)
@@ -117,19 +118,19 @@ func (m *Machine) lingerEnd(h host.Group, st *subscription, ls *leadSubscription
 }
 
 // nextChance returns when the passing of time may next give a waiting pull messages.
-func (m *Machine) nextChance(h host.Group, st *subscription) model.Mono {
+func (m *Machine) nextChance(h host.Group, st *state.Subscription) model.Mono {
 	return min(m.delivery(st).nextChance(h), m.scope(st).nextQuota(h.Now()))
 }
 
 // endedStream refuses a pull of a stream whose pull before it is not known: to
 // go on from the cursors would send again, unasked, what the client holds.
-func endedStream(st *subscription, req *call.Grant, unknown bool) *model.Error {
+func endedStream(st *state.Subscription, req *call.Grant, unknown bool) *model.Error {
 	if unknown {
 		return model.Reasoned(model.Aborted, model.ReasonStreamEnded, streamRetry,
 			"the coordinator of %s moved, or the session of member %q ended: open the stream again; "+
-				"unacknowledged messages will be redelivered", st.ref, req.Member)
+				"unacknowledged messages will be redelivered", st.Ref(), req.Member)
 	}
 	return model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
 		"another pull by member %q of %s took over from this stream: give each stream a unique member name, "+
-			"or reopen this one", req.Member, st.ref)
+			"or reopen this one", req.Member, st.Ref())
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // With key order, the backlog of one slow key can fill a member, and a failing key can take every pull.
@@ -29,31 +30,31 @@ func (d *sharedDelivery) looksAhead(c *competing, mb memberBacklog, now model.Mo
 
 // preferHeads returns spans with the heads that a pull has read, and their number. It sets the scans
 // that reach them, and sorts the pull's own spans so that they can fill the remaining room.
-func (l *leasePlan) preferHeads(p *leasePull) (heads []leaseSpan, n uint64) {
-	for _, span := range p.spans {
-		part, o := &l.st.partitions[span.partition], span.from
-		edge := part.edge()
-		for ; o < span.to && n < p.messages; o++ {
-			if !l.claimHead(span.partition, o, edge, span.keys[o-span.from]) {
+func (l *leasePlan) preferHeads(p *state.LeasePull) (heads []state.LeaseSpan, n uint64) {
+	for _, span := range p.Spans {
+		part, o := l.st.Partition(span.Partition), span.From
+		edge := part.Edge()
+		for ; o < span.To && n < p.Messages; o++ {
+			if !l.claimHead(span.Partition, o, edge, span.Keys[o-span.From]) {
 				continue
 			}
 			from := o
-			if k := len(heads) - 1; k >= 0 && o > span.from && heads[k].partition == span.partition && heads[k].to == o &&
-				heads[k].from >= span.from {
-				from, heads = heads[k].from, heads[:k]
+			if k := len(heads) - 1; k >= 0 && o > span.From && heads[k].Partition == span.Partition && heads[k].To == o &&
+				heads[k].From >= span.From {
+				from, heads = heads[k].From, heads[:k]
 			}
-			heads, n = append(heads, span.slice(from, o+1)), n+1
+			heads, n = append(heads, span.Slice(from, o+1)), n+1
 		}
-		if from := max(span.from, edge); from < o {
-			p.scans = append(p.scans, span.slice(from, o))
+		if from := max(span.From, edge); from < o {
+			p.Scans = append(p.Scans, span.Slice(from, o))
 		}
 	}
-	slices.SortStableFunc(p.spans, func(a, b leaseSpan) int { return l.isNew(a) - l.isNew(b) })
+	slices.SortStableFunc(p.Spans, func(a, b state.LeaseSpan) int { return l.isNew(a) - l.isNew(b) })
 	return heads, n
 }
 
-func (l *leasePlan) isNew(span leaseSpan) int {
-	if span.from < l.st.partitions[span.partition].edge() {
+func (l *leasePlan) isNew(span state.LeaseSpan) int {
+	if span.From < l.st.Partition(span.Partition).Edge() {
 		return 0
 	}
 	return 1
@@ -61,22 +62,22 @@ func (l *leasePlan) isNew(span leaseSpan) int {
 
 // claimHead reports whether a message is a head that no earlier pull of the entry takes.
 func (l *leasePlan) claimHead(n model.Partition, o, edge model.Offset, key uint32) bool {
-	part := &l.st.partitions[n]
+	part := l.st.Partition(n)
 	if l.claimed == nil {
-		l.claimed, l.keys = map[place]bool{}, map[model.Partition]map[uint32]bool{}
+		l.claimed, l.keys = map[state.Place]bool{}, map[model.Partition]map[uint32]bool{}
 	}
 	switch {
-	case l.claimed[place{n, o}] || part.isAcked(o):
+	case l.claimed[state.Place{Partition: n, Offset: o}] || part.IsAcked(o):
 		return false
 	case o < edge:
-		if !l.backlog.partitions[n].heads.has(o) {
+		if !l.backlog.partitions[n].heads.Has(o) {
 			return false
 		}
 	case key != lease.NoKey:
 		keys := l.keys[n]
 		if keys == nil {
 			keys = map[uint32]bool{}
-			part.addKeys(interval{0, noEnd}, keys)
+			part.AddKeys(state.Interval{From: 0, To: state.NoEnd}, keys)
 			l.keys[n] = keys
 		}
 		if keys[key] {
@@ -84,6 +85,6 @@ func (l *leasePlan) claimHead(n model.Partition, o, edge model.Offset, key uint3
 		}
 		keys[key] = true
 	}
-	l.claimed[place{n, o}] = true
+	l.claimed[state.Place{Partition: n, Offset: o}] = true
 	return true
 }

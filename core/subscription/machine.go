@@ -12,13 +12,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 const (
 	staleMapRetry = 20 * time.Millisecond // until meta's next entry is likely applied here
 	fullRetry     = 100 * time.Millisecond
 	proposeRetry  = 20 * time.Millisecond // after raft dropped a proposal
-	holesRetry    = time.Second           // until what lies between acks is likely acked
 )
 
 // Config is one coordinator's. Apply reads none of it.
@@ -36,7 +36,7 @@ type Config struct {
 type Machine struct {
 	host   host.Adapter
 	config Config
-	state  state
+	state  *state.State
 	weight weight
 	lead   *lead // nil: not leading
 	// lastAsk numbers asks of other groups over all leaderships of this replica.
@@ -75,8 +75,7 @@ func New(config Config) *Machine {
 	}
 	groups := consumergroup.New(consumergroup.Config{MaxMembers: config.MaxMembers, Waiting: config.Waiting,
 		StateBytes: config.GroupBytes})
-	return &Machine{config: config, groups: groups, notes: notes{},
-		state: state{subscriptions: map[model.SubscriptionID]*subscription{}}}
+	return &Machine{config: config, groups: groups, notes: notes{}, state: state.New()}
 }
 
 // wait is a request held until something happens.
@@ -99,10 +98,14 @@ type wait struct {
 	// results are an ack's, by partition named. Those of the entry's items, each
 	// at its place, are open until it is applied.
 	results []call.AckResult
-	items   []ackItem
+	items   []state.AckItem
 	places  []int
 	skipped []call.Range    // by a shared delivery, beyond the cursor; see keepLeases
 	shared  *sharedDelivery // of a delivery that waits for a lease entry
+
+	// Of an operator's skip, as of its proposal: the messages whose handlers may run, and the leases that it ends.
+	held    []state.Place
+	revoked []revokedLease
 }
 
 // said is an answer out of a leader's memory.
@@ -118,34 +121,41 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		m.groups.Apply(m.forGroups(h), e)
 		return
 	}
-	cmd, err := decodeEntry(e.Data)
+	cmd, err := state.DecodeEntry(e.Data)
 	if err != nil {
 		panic(fmt.Sprintf("coordinator group %d: entry %d of term %d: %v", m.config.Group, e.Index, e.Term, err))
 	}
 	m.weight.since += len(e.Data)
-	m.lastSeek.observe(h, cmd.command)
-	m.state.clock.Move(cmd.at, cmd.untrusted)
-	out := cmd.command.apply(&m.state)
-	m.notes.update(&m.state, &out.changes)
-	m.excused += out.excused
+	m.lastSeek.observe(h, cmd.Command)
+	out := m.state.Apply(cmd)
+	m.notes.update(m.state, &out.Changes)
+	m.excused += out.Excused
 	if m.lead == nil {
 		return
 	}
-	for i := range out.losses {
-		m.host.Of(h).Note(out.losses[i].Warning(h.Catalog()))
+	for i := range out.Losses {
+		m.host.Of(h).Note(out.Losses[i].Warning(h.Catalog()))
 	}
-	if m.lead.applied++; cmd.origin != m.lead.origin {
+	if m.lead.applied++; cmd.Origin != m.lead.origin {
 		return
 	}
-	if p := m.lead.pending[cmd.sequence]; p != nil {
-		delete(m.lead.pending, cmd.sequence)
+	if p := m.lead.pending[cmd.Sequence]; p != nil {
+		delete(m.lead.pending, cmd.Sequence)
 		m.activateChanged(p.command)
 		m.applied(m.host.Of(h), p, out)
 	}
 }
 
 // Snapshot implements group.Machine.
-func (m *Machine) Snapshot() []byte { return m.state.encode(m.groups) }
+func (m *Machine) Snapshot() []byte {
+	return m.state.Encode(state.Groups{
+		Snapshot:      m.groups.Snapshot(),
+		HasOwners:     m.groups.HasOwners(),
+		HasEpochs:     m.groups.HasEpochs(),
+		HasConsumers:  m.groups.HasConsumers(),
+		NeedsVersion7: m.groups.NeedsVersion7(),
+	})
+}
 
 // Restore implements group.Machine.
 func (m *Machine) Restore(snapshot []byte) error {
@@ -158,24 +168,21 @@ func (m *Machine) Restore(snapshot []byte) error {
 
 // DecodeSnapshot is the part of Restore that may run on another thread. It returns the rest.
 func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
-	var decoded state
-	var installGroups func()
-	bytes := len(snapshot)
-	err := decoded.decode(snapshot, func(groups []byte) (err error) {
-		bytes -= len(groups)
-		installGroups, err = m.groups.DecodeSnapshot(groups)
-		return err
-	})
+	decoded, groups, err := state.DecodeSnapshot(snapshot)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("coordinator snapshot: %w", err)
 	}
+	installGroups, err := m.groups.DecodeSnapshot(groups)
+	if err != nil {
+		return nil, fmt.Errorf("coordinator snapshot: %w", err)
+	}
+	bytes := len(snapshot) - len(groups)
 	return func() {
 		if m.lead != nil {
 			panic("a leading coordinator cannot be restored")
 		}
 		installGroups()
-		m.state.clock, m.state.dropped = decoded.clock, decoded.dropped
-		m.state.subscriptions = decoded.subscriptions
+		m.state = decoded
 		m.weight = weight{bytes: bytes}
 		m.lastSeek.state = seekInSnapshot
 		m.notes = notes{}
@@ -185,25 +192,25 @@ func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
 // LeaderStart implements group.Machine. Every member gets its session timeout in full.
 func (m *Machine) LeaderStart(given group.Host) {
 	h := m.host.Of(given)
-	m.lead = newLead(h, m.state.clock)
+	m.lead = newLead(h, m.state.Clock())
 	m.lastSeek.observe(given, nil)
-	for _, id := range m.state.ids() {
-		st, ls := m.state.subscriptions[id], m.lead.subscription(id)
+	for _, id := range m.state.IDs() {
+		st, ls := m.state.Subscription(id), m.lead.subscription(id)
 		ls.syncSessions(st, h.Now())
-		for _, mb := range st.members {
-			ls.sessions[mb.id].inherited = true
+		for _, mb := range st.Members() {
+			ls.sessions[mb.ID()].inherited = true
 		}
 		t := m.terms(h, id)
 		m.delivery(st).resume(h, &t)
 		ls.awaitsSettings = !ls.known
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
-		ls.gate.Sync(&st.breaker, h.Now())
+		ls.gate.Sync(st.Breaker(), h.Now())
 		if resumedAt := m.notes.of(id).resumedAt; resumedAt != 0 {
 			ls.health.Resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
 		}
 	}
-	for _, id := range m.state.ids() {
+	for _, id := range m.state.IDs() {
 		m.settle(h, id)
 	}
 	m.watch(h)
@@ -269,8 +276,8 @@ func (m *Machine) serve(h host.Group, w *wait) {
 		return
 	}
 	w.id = def.ID
-	ls, st := m.lead.subscription(def.ID), m.state.subscriptions[def.ID]
-	if st == nil || len(st.partitions) < partitionsOf(h, def) || st.ending || ls.busy == kindExpire {
+	ls, st := m.lead.subscription(def.ID), m.state.Subscription(def.ID)
+	if st == nil || len(st.Partitions()) < partitionsOf(h, def) || st.Ending() || ls.busy == state.KindExpire {
 		m.park(w)
 		return
 	}
@@ -306,7 +313,7 @@ func (m *Machine) serve(h host.Group, w *wait) {
 		m.serveMove(h, w, st, req)
 	case *call.ImportCursors:
 		m.hold(w)
-		m.proposeFor(h, &importCommand{req.Saved}, w)
+		m.proposeFor(h, &state.ImportCommand{SavedCursors: req.Saved}, w)
 	case *call.Leave:
 		m.serveLeave(h, w, st, ls, req)
 	case *call.Heartbeat:
@@ -377,7 +384,7 @@ func (m *Machine) resolve(h host.Group, t *call.Target) (*model.Subscription, *m
 		}
 		return nil, model.Errorf(model.NotFound, "there is no subscription %q", t.Subscription)
 	}
-	if def.Coordinator != m.config.Group || m.state.subscriptions[def.ID] == nil && catalog.Version() < m.state.dropped {
+	if def.Coordinator != m.config.Group || m.state.Subscription(def.ID) == nil && catalog.Version() < m.state.Dropped() {
 		return nil, stale()
 	}
 	return def, nil
@@ -410,7 +417,7 @@ func (m *Machine) finish(h host.Group, w *wait, resp call.Response, err *model.E
 	w.gone = true
 	delete(m.lead.waits, w.ref)
 	// Only the request still knows the name of a subscription that was deleted while it waited.
-	if wasDeleted := err != nil && err.Code == model.NotFound && *err == *gone(w.id); wasDeleted {
+	if wasDeleted := err != nil && err.Code == model.NotFound && *err == *state.Gone(w.id); wasDeleted {
 		err = model.Errorf(model.NotFound, "subscription %s was deleted", targetOf(w.req).Subscription)
 	}
 	h.Reply(w.ref, resp, err)
@@ -460,9 +467,9 @@ func (m *Machine) ReadIndexDone(given group.Host, ref group.Ref) {
 		m.finish(h, w, w.said.resp, w.said.err)
 		return
 	}
-	st, ls := m.state.subscriptions[w.id], m.lead.subscriptions[w.id]
+	st, ls := m.state.Subscription(w.id), m.lead.subscriptions[w.id]
 	if st == nil || ls == nil {
-		m.finish(h, w, nil, gone(w.id))
+		m.finish(h, w, nil, state.Gone(w.id))
 		return
 	}
 	switch req := w.req.(type) {
@@ -485,7 +492,7 @@ func (m *Machine) CatalogChanged(given group.Host) {
 	if m.lead == nil {
 		return
 	}
-	for _, id := range m.state.ids() {
+	for _, id := range m.state.IDs() {
 		m.advance(h, id)
 	}
 	m.watch(h)
@@ -503,7 +510,7 @@ func (m *Machine) SubscriptionsChanged(given group.Host, ids []model.Subscriptio
 		return
 	}
 	for _, id := range ids {
-		if m.state.subscriptions[id] != nil {
+		if m.state.Subscription(id) != nil {
 			m.advance(h, id)
 		} else if def, ok := h.Catalog().SubscriptionByID(id); ok {
 			m.watchOne(h, def)
@@ -521,9 +528,9 @@ func (m *Machine) Tick(given group.Host) {
 	}
 	l.wakeAt = model.Never
 	m.groups.Tick(m.forGroups(h))
-	for _, id := range sortedIDs(l.subscriptions) {
+	for _, id := range l.ids() {
 		ls := l.subscriptions[id]
-		if st := m.state.subscriptions[id]; st != nil && ls.nextDeadline <= h.Now() {
+		if st := m.state.Subscription(id); st != nil && ls.nextDeadline <= h.Now() {
 			m.delivery(st).expire(h)
 			m.bury(h, st, ls)
 			m.wake(h, id)

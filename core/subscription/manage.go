@@ -4,6 +4,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // memberOf is the member a request speaks for; empty when for none.
@@ -17,7 +18,7 @@ func memberOf(req call.Request) model.MemberID {
 	return ""
 }
 
-func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.MoveCursors) {
+func (m *Machine) serveMove(h host.Group, w *wait, st *state.Subscription, req *call.MoveCursors) {
 	if req.Snapshot != "" {
 		m.serveRestore(h, w, st, req)
 		return
@@ -26,10 +27,10 @@ func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.M
 		m.finish(h, w, nil, model.Invalid("partitions", "must name at least one partition"))
 		return
 	}
-	c := &seekCommand{id: st.id}
+	c := &state.SeekCommand{ID: st.ID()}
 	named := make(map[model.Partition]bool, len(req.To))
 	for _, to := range req.To {
-		err := st.inRange(to.Partition)
+		err := st.InRange(to.Partition)
 		if err == nil && named[to.Partition] {
 			err = model.Invalid("partitions", "partition %d is listed twice", to.Partition)
 		}
@@ -38,35 +39,35 @@ func (m *Machine) serveMove(h host.Group, w *wait, st *subscription, req *call.M
 			return
 		}
 		named[to.Partition] = true
-		c.to = append(c.to, place{to.Partition, to.Offset})
+		c.To = append(c.To, state.Place{Partition: to.Partition, Offset: to.Offset})
 	}
 	m.hold(w)
 	m.proposeFor(h, c, w)
 }
 
 // seekApplied: the memory of the partitions moved is void by their new fences.
-func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out outcome) {
-	if st := m.state.subscriptions[id]; st != nil && out.err == nil {
+func (m *Machine) seekApplied(h host.Group, p *proposal, id model.SubscriptionID, out state.Outcome) {
+	if st := m.state.Subscription(id); st != nil && out.Err == nil {
 		t := m.terms(h, id)
-		m.delivery(st).seeked(h, out.unfinished, &t)
+		m.delivery(st).seeked(h, out.Unfinished, &t)
 		ls := m.lead.subscription(id)
 		ls.health.Reset()
 		ls.gate.ForgetProbes()
 		ls.skips = recentSkips{}
 	}
 	for _, w := range p.waits {
-		resp := &call.Moved{Generation: out.generation}
-		for _, to := range out.moved {
-			resp.To = append(resp.To, call.PartitionOffset{Partition: to.partition, Offset: to.offset})
+		resp := &call.Moved{Generation: out.Generation}
+		for _, to := range out.Moved {
+			resp.To = append(resp.To, call.PartitionOffset{Partition: to.Partition, Offset: to.Offset})
 		}
-		m.finish(h, w, resp, out.err)
+		m.finish(h, w, resp, out.Err)
 	}
 	m.advance(h, id)
 }
 
 // serveLeave ends a session at once. Whoever is no member has left already.
-func (m *Machine) serveLeave(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Leave) {
-	mb := st.member(req.Member)
+func (m *Machine) serveLeave(h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.Leave) {
+	mb := st.Member(req.Member)
 	if mb == nil && w.proposed {
 		// By the entry that was made for it: to ask the others whether this one still leads
 		// could end in a NOT_LEADER, which says that nothing was done.
@@ -77,25 +78,27 @@ func (m *Machine) serveLeave(h host.Group, w *wait, st *subscription, ls *leadSu
 		m.confirm(h, w, &call.Empty{}, nil)
 		return
 	}
-	l := leaving{mb.id, mb.joined}
+	l := state.Leaving{Member: mb.ID(), Joined: mb.Joined()}
 	if !ls.leavingNow(req.Member) {
 		ls.leaves = append(ls.leaves, l)
 	}
 	m.park(w)
 }
 
-func (m *Machine) serveHeartbeat(h host.Group, w *wait, st *subscription, ls *leadSubscription, req *call.Heartbeat) {
-	if st.member(req.Member) == nil || ls.leavingNow(req.Member) {
-		m.confirm(h, w, nil, st.sessionOver(req.Member))
+func (m *Machine) serveHeartbeat(
+	h host.Group, w *wait, st *state.Subscription, ls *leadSubscription, req *call.Heartbeat,
+) {
+	if st.Member(req.Member) == nil || ls.leavingNow(req.Member) {
+		m.confirm(h, w, nil, sessionOver(st, req.Member))
 		return
 	}
 	ls.renew(req.Member, h.Now())
 	m.confirm(h, w, &call.Empty{}, nil)
 }
 
-func (s *subscription) sessionOver(m model.MemberID) *model.Error {
+func sessionOver(s *state.Subscription, m model.MemberID) *model.Error {
 	err := model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0,
 		"the session of member %q has ended; pull to start a new one", m)
-	err.Expected = uint64(s.generation)
+	err.Expected = uint64(s.Generation())
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // world drives a coordinator with clients, gateways, lost answers, late
@@ -194,10 +195,10 @@ func (w *world) arrived(f *flow, d *call.Delivered) {
 			known.end = 0
 		}
 		acked := w.acked(r.Partition)
-		if acked.within(r.From, r.To) > 0 {
+		if acked.Within(r.From, r.To) > 0 {
 			w.rt.Fatalf("%+v goes out again; acked are %d and %+v", r, part.Cursor, acked)
 		}
-		if r.From > acked.free(max(known.end, part.Cursor)) {
+		if r.From > acked.Free(max(known.end, part.Cursor)) {
 			w.rt.Fatalf("%s: pull %d brings %+v after %+v, cursor %d", f.client.id, f.sequence, r, known, part.Cursor)
 		}
 		f.client.next[r.Partition] = received{part.Fence, max(known.end, r.To), d.Generation}
@@ -207,8 +208,8 @@ func (w *world) arrived(f *flow, d *call.Delivered) {
 	}
 }
 
-func (w *world) acked(p model.Partition) intervals {
-	return w.machine().state.subscriptions[w.nextID].partitions[p].acked
+func (w *world) acked(p model.Partition) state.Intervals {
+	return w.machine().state.Subscription(w.nextID).Partition(p).Acked()
 }
 
 // sendSingles acks messages of the last ten that arrived, one by one.
@@ -255,23 +256,23 @@ func (w *world) check() {
 	v := w.view()
 	seeked := map[model.Partition]bool{}
 	for ; w.checked < len(w.Log.Entries); w.checked++ {
-		e, err := decodeEntry(w.Log.Entries[w.checked].Data)
+		e, err := state.DecodeEntry(w.Log.Entries[w.checked].Data)
 		if err != nil {
 			w.rt.Fatal(err)
 		}
-		switch c := e.command.(type) {
-		case *seekCommand:
-			for _, to := range c.to {
-				seeked[to.partition], w.seekGen[to.partition] = true, v.Generation
-				w.seeks[to.partition]++
-				maps.DeleteFunc(w.tries, func(at grave, _ uint32) bool { return at.partition == to.partition })
+		switch c := e.Command.(type) {
+		case *state.SeekCommand:
+			for _, to := range c.To {
+				seeked[to.Partition], w.seekGen[to.Partition] = true, v.Generation
+				w.seeks[to.Partition]++
+				maps.DeleteFunc(w.tries, func(at grave, _ uint32) bool { return at.partition == to.Partition })
 			}
-		case *letteredCommand:
-			if !w.graves.has(deadGroup+model.GroupID(c.target), c.source, c.sequence) {
+		case *state.LetteredCommand:
+			if !w.graves.has(deadGroup+model.GroupID(c.Target), c.Source, c.Sequence) {
 				w.rt.Fatalf("a move ended without a copy: %+v", c)
 			}
-		case *lapseCommand:
-			for _, l := range c.lapses {
+		case *state.LapseCommand:
+			for _, l := range c.Lapses {
 				w.lapsed(l)
 			}
 		}
@@ -302,15 +303,15 @@ func (w *world) check() {
 }
 
 // lapsed: what came back is no longer with the clients of that fence.
-func (w *world) lapsed(l lapse) {
-	part := &w.machine().state.subscriptions[w.nextID].partitions[l.partition]
-	if part.fence != l.fence || part.isAcked(l.offset) || w.failed[grave{l.partition, l.offset}] != l.before {
+func (w *world) lapsed(l state.Lapse) {
+	part := w.machine().state.Subscription(w.nextID).Partition(l.Partition)
+	if part.Fence() != l.Fence || part.IsAcked(l.Offset) || w.failed[grave{l.Partition, l.Offset}] != l.Before {
 		return
 	}
 	for _, c := range w.clients {
-		if known, ok := c.next[l.partition]; ok && known.fence == l.fence {
-			known.end = min(known.end, l.offset)
-			c.next[l.partition] = known
+		if known, ok := c.next[l.Partition]; ok && known.fence == l.Fence {
+			known.end = min(known.end, l.Offset)
+			c.next[l.Partition] = known
 		}
 	}
 }
@@ -318,28 +319,28 @@ func (w *world) lapsed(l lapse) {
 // checkFailed: what is out keeps the limit, a delivery counts one attempt, and
 // nobody counts attempts of what is acked.
 func (w *world) checkFailed(p model.Partition) {
-	st := w.machine().state.subscriptions[w.nextID]
+	st := w.machine().state.Subscription(w.nextID)
 	d := w.machine().delivery(st).(*orderedDelivery)
 	maps.DeleteFunc(w.failed, func(at grave, _ uint32) bool { return at.partition == p })
-	for _, f := range st.partitions[p].failed {
-		at := grave{p, f.offset}
-		if st.partitions[p].isAcked(f.offset) {
+	for _, f := range st.Partition(p).Failed() {
+		at := grave{p, f.Offset()}
+		if st.Partition(p).IsAcked(f.Offset()) {
 			w.rt.Fatalf("partition %d: %+v is acked", p, f)
 		}
-		if w.failed[at] = f.attempts; f.attempts > w.tries[at] {
+		if w.failed[at] = f.Attempts(); f.Attempts() > w.tries[at] {
 			w.rt.Fatalf("partition %d: %+v, though it was given for the %dth time only", p, f, w.tries[at])
 		}
 	}
 	out := uint64(0)
-	for _, owned := range d.ownedBy(st.partitions[p].owner) {
+	for _, owned := range d.ownedBy(st.Partition(p).Owner()) {
 		mem := d.at(owned)
-		out += mem.out(&st.partitions[owned])
+		out += mem.out(st.Partition(owned))
 		if n := len(mem.leases); mem.leased > mem.delivered || n > 0 && mem.leases[n-1].to > mem.leased {
 			w.rt.Fatalf("partition %d: %+v", owned, mem)
 		}
 	}
-	if out > uint64(w.limit) && st.partitions[p].owner != "" {
-		w.rt.Fatalf("%q holds %d messages, the limit is %d", st.partitions[p].owner, out, w.limit)
+	if out > uint64(w.limit) && st.Partition(p).Owner() != "" {
+		w.rt.Fatalf("%q holds %d messages, the limit is %d", st.Partition(p).Owner(), out, w.limit)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // Notes are what a replica knows of the replicated state beyond the state itself: mostly the leader's timers. They may
@@ -53,53 +54,32 @@ type failureReport struct {
 	heldFor    time.Duration // from the delivery to the failure; 0: unknown
 }
 
-// changes are the effects of an entry that the notes must follow.
-type changes struct {
-	id        model.SubscriptionID // 0: there are none
-	isDropped bool
-	resumedAt model.Wall
-	seeked    []place
-	failures  []failureChange
-}
-
-type failureChange struct {
-	place
-	endsDelay   bool
-	hasNewCause bool
-	at          model.Wall // with hasNewCause
-}
-
-func (c *changes) addFailure(id model.SubscriptionID, f failureChange) {
-	c.id = id
-	c.failures = append(c.failures, f)
-}
-
 // update follows every entry.
-func (n notes) update(s *state, c *changes) {
-	if c.id == 0 {
+func (n notes) update(s *state.State, c *state.Changes) {
+	if c.ID == 0 {
 		return
 	}
-	if c.isDropped {
-		delete(n, c.id)
+	if c.IsDropped {
+		delete(n, c.ID)
 		return
 	}
-	st, sub := s.subscriptions[c.id], n.of(c.id)
-	if c.resumedAt != 0 {
-		sub.resumedAt = c.resumedAt
+	st, sub := s.Subscription(c.ID), n.of(c.ID)
+	if c.ResumedAt != 0 {
+		sub.resumedAt = c.ResumedAt
 	}
-	for _, to := range c.seeked {
-		if int(to.partition) < len(sub.partitions) {
-			sub.partitions[to.partition] = partitionNotes{}
+	for _, to := range c.Seeked {
+		if int(to.Partition) < len(sub.partitions) {
+			sub.partitions[to.Partition] = partitionNotes{}
 		}
 	}
-	for _, f := range c.failures {
-		note := sub.partition(st, f.partition).notes.edit(f.offset)
-		if f.endsDelay {
+	for _, f := range c.Failures {
+		note := sub.partition(st, f.Partition).notes.edit(f.Offset)
+		if f.EndsDelay {
 			note.until = 0
 		}
-		if f.hasNewCause {
-			note.firstAt = cmp.Or(note.firstAt, f.at)
-			note.lastAt = f.at
+		if f.HasNewCause {
+			note.firstAt = cmp.Or(note.firstAt, f.At)
+			note.lastAt = f.At
 			note.report = nil
 		}
 	}
@@ -114,29 +94,29 @@ func (n notes) of(id model.SubscriptionID) *subscriptionNotes {
 
 // notedPartition is a partition with its notes. It is valid until the next entry is applied.
 type notedPartition struct {
-	*partition
+	*state.Partition
 	notes *partitionNotes
 }
 
-func (n *subscriptionNotes) partition(st *subscription, p model.Partition) notedPartition {
-	if missing := len(st.partitions) - len(n.partitions); missing > 0 {
+func (n *subscriptionNotes) partition(st *state.Subscription, p model.Partition) notedPartition {
+	if missing := len(st.Partitions()) - len(n.partitions); missing > 0 {
 		n.partitions = append(n.partitions, make([]partitionNotes, missing)...)
 	}
-	part := notedPartition{&st.partitions[p], &n.partitions[p]}
-	if isMostlyAcked := len(part.notes.failures) > 2*len(part.failed); isMostlyAcked {
+	part := notedPartition{st.Partition(p), &n.partitions[p]}
+	if isMostlyAcked := len(part.notes.failures) > 2*len(part.Failed()); isMostlyAcked {
 		part.pruneFailures()
 	}
 	return part
 }
 
 func (p notedPartition) pruneFailures() {
-	p.notes.failures = slices.DeleteFunc(p.notes.failures, func(note failureNote) bool { return p.isAcked(note.offset) })
+	p.notes.failures = slices.DeleteFunc(p.notes.failures, func(note failureNote) bool { return p.IsAcked(note.offset) })
 }
 
-func (p notedPartition) timedLeases() iter.Seq[lease.Timed] { return p.notes.timers.Leases(&p.leases) }
+func (p notedPartition) timedLeases() iter.Seq[lease.Timed] { return p.notes.timers.Leases(p.Leases()) }
 
-func (m *Machine) noted(st *subscription, p model.Partition) notedPartition {
-	return m.notes.of(st.id).partition(st, p)
+func (m *Machine) noted(st *state.Subscription, p model.Partition) notedPartition {
+	return m.notes.of(st.ID()).partition(st, p)
 }
 
 func (s scope) noted(p model.Partition) notedPartition { return s.notes.partition(s.st, p) }

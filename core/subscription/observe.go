@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file connects core/internal/health to the coordinator, and collects the facts of a diagnosis.
@@ -24,31 +25,29 @@ const (
 
 func (s scope) observe(h host.Group) {
 	d := s.m.delivery(s.st)
-	isAttended := len(s.st.members) > 0
-	s.ls.health.Observe(h.Now(), len(s.st.partitions), func(p model.Partition) health.Observation {
-		part := &s.st.partitions[p]
-		counts := health.Counts{Completed: uint64(part.cursor) + part.ackedAhead(), Returned: part.returned}
+	isAttended := len(s.st.Members()) > 0
+	s.ls.health.Observe(h.Now(), len(s.st.Partitions()), func(p model.Partition) health.Observation {
+		part := s.st.Partition(p)
+		counts := health.Counts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
 		first := d.firstLease(p)
 		isAttended = isAttended || first.Holder != 0
-		return health.Observation{Counts: counts, Cursor: part.cursor, First: first}
+		return health.Observation{Counts: counts, Cursor: part.Cursor(), First: first}
 	})
 	s.ls.health.Attended(h.Now(), isAttended)
 }
 
-func (p *partition) ackedAhead() uint64 { return p.acked.within(p.cursor, noEnd) }
-
 // observeAck takes an item of an ack that is about to be proposed.
 func (s scope) observeAck(h host.Group, asked want) {
-	item := asked.ackItem
-	part := &s.st.partitions[item.partition]
-	if item.void || !part.acksAnything(item) {
+	item := asked.AckItem
+	part := s.st.Partition(item.Partition)
+	if item.Void || !part.AcksAnything(item) {
 		return
 	}
-	s.ls.health.Succeeded(h.Now(), item.partition, item.end())
+	s.ls.health.Succeeded(h.Now(), item.Partition, item.End())
 	d := s.m.delivery(s.st)
-	last := place{item.partition, item.end() - 1}
+	last := state.Place{Partition: item.Partition, Offset: item.End() - 1}
 	// The ack of an earlier delivery does not show that the present holder has read the message, or can handle it.
-	if isLate := asked.lastDelivery != 0 && asked.lastDelivery < part.leases.Find(last.offset).Delivery; isLate {
+	if isLate := asked.lastDelivery != 0 && asked.lastDelivery < part.Leases().Find(last.Offset).Delivery; isLate {
 		s.countSuccesses(h.Now(), nil, item)
 		return
 	}
@@ -61,16 +60,16 @@ func (s scope) observeAck(h host.Group, asked want) {
 // observeNack takes a nack that is about to be proposed.
 func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
 	last := req.Offsets[len(req.Offsets)-1]
-	if s.st.inRange(last.Partition) != nil {
+	if s.st.InRange(last.Partition) != nil {
 		return
 	}
-	lease := s.m.delivery(s.st).leaseOf(place{last.Partition, last.Offset})
+	lease := s.m.delivery(s.st).leaseOf(state.Place{Partition: last.Partition, Offset: last.Offset})
 	s.ls.health.Settled(h.Now(), lease)
 	if holder := s.holderOf(lease); holder != nil && !req.Unsent {
 		holder.work.settledAt = h.Now()
 	}
 	// Any caller can nack a detached lease, under any name.
-	if w.holder = s.st.nameOf(lease.Holder); w.holder == "" && s.st.member(req.Member) != nil {
+	if w.holder = s.st.NameOf(lease.Holder); w.holder == "" && s.st.Member(req.Member) != nil {
 		w.holder = req.Member
 	}
 	if req.Unavailable != "" && lease.Holder != 0 {
@@ -80,7 +79,7 @@ func (s scope) observeNack(h host.Group, w *wait, req *call.NackCursors) {
 }
 
 // observeFailures takes a nack or an expiry that was just applied.
-func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcome) {
+func (s scope) observeFailures(h host.Group, p *proposal, c state.Command, out *state.Outcome) {
 	var nack failureReport
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
@@ -89,33 +88,33 @@ func (s scope) observeFailures(h host.Group, p *proposal, c command, out *outcom
 			nack.text = shortenError(req.Detail.Error)
 		}
 	}
-	t := s.m.terms(h, s.st.id)
-	for _, at := range failedIn(c, out) {
-		part := s.noted(at.partition)
-		f := part.failure(at.offset)
+	t := s.m.terms(h, s.st.ID())
+	for _, at := range state.FailedIn(c, out) {
+		part := s.noted(at.Partition)
+		f := part.Failure(at.Offset)
 		if f == nil {
 			continue
 		}
 		note := nack
-		if first := s.ls.health.First(at.partition); first.Holder != 0 && first.Offset == at.offset {
-			note.member = cmp.Or(note.member, s.st.nameOf(first.Holder))
+		if first := s.ls.health.First(at.Partition); first.Holder != 0 && first.Offset == at.Offset {
+			note.member = cmp.Or(note.member, s.st.NameOf(first.Holder))
 			note.heldFor = h.Now().Sub(first.Since)
 		}
 		s.countFailure(h.Now(), f, &note, &t)
-		if f.deferred {
+		if f.Deferred() {
 			continue
 		}
-		failingFor := f.failingFor(s.m.state.clock.Aged)
-		part.notes.edit(at.offset).addFailedOn(note.member)
-		if part.failedAt(at.offset) < notedFailures {
+		failingFor := f.FailingFor(s.m.state.Clock().Aged)
+		part.notes.edit(at.Offset).addFailedOn(note.member)
+		if part.FailedAt(at.Offset) < notedFailures {
 			note.failsAlone = s.failsAlone(h.Now(), note.member, s.ls.health.FailingFor(h.Now(), failingFor, 0))
-			part.notes.edit(at.offset).report = &note
+			part.notes.edit(at.Offset).report = &note
 		}
-		if len(part.failed) > notedFailures {
-			part.notes.edit(part.failed[notedFailures].offset).report = nil
+		if len(part.Failed()) > notedFailures {
+			part.notes.edit(part.Failed()[notedFailures].Offset()).report = nil
 		}
 		s.ls.health.Failed(h.Now(), health.Failure{
-			PartitionOffset: call.PartitionOffset{Partition: at.partition, Offset: at.offset},
+			PartitionOffset: call.PartitionOffset{Partition: at.Partition, Offset: at.Offset},
 			Member:          note.member,
 			Error:           note.text,
 			FailingFor:      failingFor,
@@ -130,14 +129,6 @@ func shortenError(text string) string {
 	return strings.ToValidUTF8(text[:maxNoteBytes], "") + "..."
 }
 
-// nameOf returns the member of a session, or "" if it has ended or belongs to a single pull.
-func (s *subscription) nameOf(session uint64) model.MemberID {
-	if mb := s.session(session); mb != nil {
-		return mb.id
-	}
-	return ""
-}
-
 // describeHealth adds the facts of a diagnosis to a description.
 func (s scope) describeHealth(h host.Group, d *call.Description) {
 	s.observe(h)
@@ -149,14 +140,14 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 		Failing: s.ls.health.Failing(now),
 		Window:  s.ls.health.Window(now),
 	}
-	if dropped := s.st.discards; dropped.count > 0 {
-		d.Health.Discards = call.Discards{Count: dropped.count, LastAgo: time.Duration(age - dropped.lastAt),
-			Last: call.PartitionOffset{Partition: dropped.last.partition, Offset: dropped.last.offset}}
+	if dropped := s.st.Discards(); dropped.Count > 0 {
+		d.Health.Discards = call.Discards{Count: dropped.Count, LastAgo: time.Duration(age - dropped.LastAt),
+			Last: call.PartitionOffset{Partition: dropped.Last.Partition, Offset: dropped.Last.Offset}}
 	}
-	if len(s.st.members) == 0 {
-		d.Health.UnattendedFor = time.Duration(age - s.st.used)
+	if len(s.st.Members()) == 0 {
+		d.Health.UnattendedFor = time.Duration(age - s.st.Used())
 		// The coordinator learns of a subscription with its first request, which may be this one.
-		if def, ok := h.Catalog().SubscriptionByID(s.st.id); ok && s.st.joins == 0 {
+		if def, ok := h.Catalog().SubscriptionByID(s.st.ID()); ok && s.st.Joins() == 0 {
 			d.Health.UnattendedFor = max(d.Health.UnattendedFor, time.Duration(h.Wall()-def.Created))
 		}
 	}
@@ -168,40 +159,40 @@ func (s scope) describeHealth(h host.Group, d *call.Description) {
 	for i := range d.Cursors {
 		p, part := model.Partition(i), s.noted(model.Partition(i))
 		facts := s.ls.health.Describe(now, p)
-		facts.AckedAhead = part.ackedAhead()
-		if s.st.shared() {
-			seen := uint64(part.edge()-part.cursor) - part.acked.within(part.cursor, part.edge())
-			facts.Waiting = seen - part.leased()
+		facts.AckedAhead = part.AckedAhead()
+		if s.st.Shared() {
+			seen := uint64(part.Edge()-part.Cursor()) - part.Acked().Within(part.Cursor(), part.Edge())
+			facts.Waiting = seen - part.Leased()
 		}
 		facts.Failed = s.describeFailed(part, now, age)
-		if refusesAcks(d.Cursors[i].Obstacle) && facts.Running.Offset != part.cursor {
+		if refusesAcks(d.Cursors[i].Obstacle) && facts.Running.Offset != part.Cursor() {
 			facts.Running = call.RunningMessage{} // its handler may have ended long ago
 		}
 		if facts.Running.Present {
-			facts.Running.Member = s.st.nameOf(s.ls.health.First(p).Holder)
+			facts.Running.Member = s.st.NameOf(s.ls.health.First(p).Holder)
 		}
-		if f := part.failure(part.cursor); f != nil {
-			facts.Deferred = f.deferred
+		if f := part.Failure(part.Cursor()); f != nil {
+			facts.Deferred = f.Deferred()
 			// Nobody could have pulled it during its delay.
-			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(part.delayEnd(part.cursor))))
+			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(part.delayEnd(part.Cursor()))))
 		}
 		d.Cursors[i].Health = facts
-		for _, sequence := range part.letters.next {
-			d.Health.DeadLetters += uint64(sequence.next)
+		for _, sequence := range part.Letters().Next {
+			d.Health.DeadLetters += uint64(sequence.Next)
 		}
 	}
 }
 
 // describeFailed returns the first message that has failed repeatedly, or else the first that has failed.
 func (s scope) describeFailed(p notedPartition, now model.Mono, age model.Wall) call.FailedMessage {
-	var first, repeated *failure
-	for i := 0; i < len(p.failed) && repeated == nil; i++ {
-		f := &p.failed[i]
-		if f.deferred || f.failures() == 0 {
+	var first, repeated *state.Failure
+	for i := 0; i < len(p.Failed()) && repeated == nil; i++ {
+		f := &p.Failed()[i]
+		if f.Deferred() || f.Failures() == 0 {
 			continue
 		}
 		first = cmp.Or(first, f)
-		if f.attempts >= repeatedAttempts {
+		if f.Attempts() >= repeatedAttempts {
 			repeated = f
 		}
 	}
@@ -209,48 +200,40 @@ func (s scope) describeFailed(p notedPartition, now model.Mono, age model.Wall) 
 	if f == nil {
 		return call.FailedMessage{}
 	}
-	out := call.FailedMessage{Present: true, Offset: f.offset, Attempts: f.attempts, Cause: causeNames[f.cause]}
-	note := p.notes.find(f.offset)
-	out.For = s.ls.health.FailingFor(now, f.failingFor(age), time.Duration(age-note.lastAt))
+	out := call.FailedMessage{Present: true, Offset: f.Offset(), Attempts: f.Attempts(), Cause: causeNames[f.Cause()]}
+	note := p.notes.find(f.Offset())
+	out.For = s.ls.health.FailingFor(now, f.FailingFor(age), time.Duration(age-note.lastAt))
 	if note.report != nil {
 		out.Member, out.Error = note.report.member, note.report.text
 	}
 	return out
 }
 
-// failingFor returns 0 for a failure from before cluster version 6.
-func (f *failure) failingFor(age model.Wall) time.Duration {
-	if f.since == 0 {
-		return 0
-	}
-	return time.Duration(age - f.since)
-}
-
 func (d *orderedDelivery) firstLease(p model.Partition) health.Lease {
-	return d.leaseOf(place{p, d.st.partitions[p].cursor})
+	return d.leaseOf(state.Place{Partition: p, Offset: d.st.Partition(p).Cursor()})
 }
 
-func (d *orderedDelivery) leaseOf(at place) health.Lease {
-	mem, part := d.at(at.partition), &d.st.partitions[at.partition]
-	owner := d.ls.sessions[part.owner]
-	if owner == nil || part.isAcked(at.offset) {
+func (d *orderedDelivery) leaseOf(at state.Place) health.Lease {
+	mem, part := d.at(at.Partition), d.st.Partition(at.Partition)
+	owner := d.ls.sessions[part.Owner()]
+	if owner == nil || part.IsAcked(at.Offset) {
 		return health.Lease{}
 	}
 	for _, l := range mem.leases {
-		if at.offset < l.to {
-			return health.Lease{Holder: owner.joined, Offset: at.offset, Since: l.since}
+		if at.Offset < l.to {
+			return health.Lease{Holder: owner.joined, Offset: at.Offset, Since: l.since}
 		}
 	}
 	// Only the owner's reports show what it still has from an earlier leader.
-	if at.offset >= mem.delivered && at.offset < min(mem.reportedEnd, mem.backFrom) {
-		return health.Lease{Holder: owner.joined, Offset: at.offset, Since: d.m.lead.since}
+	if at.Offset >= mem.delivered && at.Offset < min(mem.reportedEnd, mem.backFrom) {
+		return health.Lease{Holder: owner.joined, Offset: at.Offset, Since: d.m.lead.since}
 	}
 	return health.Lease{}
 }
 
 func (d *orderedDelivery) oldestLease() model.Mono {
 	oldest := model.Never
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		if lease := d.firstLease(model.Partition(p)); lease.Holder != 0 {
 			oldest = min(oldest, lease.Since)
 		}
@@ -258,11 +241,11 @@ func (d *orderedDelivery) oldestLease() model.Mono {
 	return oldest
 }
 
-func (d *orderedDelivery) leasedEnds() (ends []place) {
-	for i := range d.st.partitions {
+func (d *orderedDelivery) leasedEnds() (ends []state.Place) {
+	for i := range d.st.Partitions() {
 		p := model.Partition(i)
-		if end := max(d.at(p).leased, d.at(p).reportedEnd); end > d.st.partitions[i].cursor {
-			ends = append(ends, place{p, end})
+		if end := max(d.at(p).leased, d.at(p).reportedEnd); end > d.st.Partitions()[i].Cursor() {
+			ends = append(ends, state.Place{Partition: p, Offset: end})
 		}
 	}
 	return ends
@@ -277,18 +260,18 @@ func (d *sharedDelivery) firstLease(p model.Partition) health.Lease {
 	return health.Lease{}
 }
 
-func (d *sharedDelivery) leaseOf(at place) health.Lease {
-	part := d.noted(at.partition)
-	held := part.leases.Find(at.offset)
+func (d *sharedDelivery) leaseOf(at state.Place) health.Lease {
+	part := d.noted(at.Partition)
+	held := part.Leases().Find(at.Offset)
 	if !held.State.HasLease() {
 		return health.Lease{}
 	}
-	return health.Lease{Holder: held.Session, Offset: at.offset, Since: part.notes.timers.Since(at.offset)}
+	return health.Lease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
 }
 
 func (d *sharedDelivery) oldestLease() model.Mono {
 	oldest := model.Never
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		for l := range d.noted(model.Partition(p)).timedLeases() {
 			if l.State.Expires() {
 				oldest = min(oldest, l.Since)
@@ -299,4 +282,4 @@ func (d *sharedDelivery) oldestLease() model.Mono {
 }
 
 // leasedEnds has nothing to add, because Apply knows the leases.
-func (*sharedDelivery) leasedEnds() []place { return nil }
+func (*sharedDelivery) leasedEnds() []state.Place { return nil }

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A shared grant lists ranges in the order in which the pull should take them. Old messages, which lie
@@ -40,7 +41,7 @@ func (d *sharedDelivery) nextTurn(h host.Group, c *competing, mb memberBacklog, 
 	switch {
 	case !allowed.admits.Failed: // the oldest untried messages go first
 	case b.suspects > 0:
-	case !d.st.keyed:
+	case !d.st.Keyed():
 		t.newFirst, t.sweeps = t.newFirst != d.redelivered, true
 	case d.looksAhead(c, mb, h.Now()):
 		t.lookAhead, t.sweeps = true, true
@@ -55,40 +56,42 @@ func (b *backlog) hasHeads() bool {
 }
 
 // offer returns the ranges that a session may read, without those in reserved, which may be nil.
-func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved []intervals, t *terms) []offered {
-	all := make([]offered, 0, len(d.st.partitions))
+func (d *sharedDelivery) offer(
+	h host.Group, holder uint64, order turn, reserved []state.Intervals, t *terms,
+) []offered {
+	all := make([]offered, 0, len(d.st.Partitions()))
 	ahead, b := int(d.m.aheadLimit(h)), d.backlog(h, t)
-	for i := range d.st.partitions {
-		n, part, pb := model.Partition(i), &d.st.partitions[i], &b.partitions[i]
+	for i := range d.st.Partitions() {
+		n, part, pb := model.Partition(i), &d.st.Partitions()[i], &b.partitions[i]
 		if !t.scope.Has(n) {
 			continue
 		}
-		edge, full := part.edge(), t.windowRoom(part) == 0
-		if full && !d.st.keyed && pb.ready == 0 {
+		edge, full := part.Edge(), t.windowRoom(part) == 0
+		if full && !d.st.Keyed() && pb.ready == 0 {
 			continue
 		}
-		var shut intervals
+		var shut state.Intervals
 		if order.headsOnly {
-			shut = pb.heads.holes(part.cursor, edge)
+			shut = pb.heads.Holes(part.Cursor(), edge)
 		} else {
 			shut = pb.unavailable(d.noted(n), holder, h.Now(), t)
 		}
-		if full && !d.st.keyed { // only the failed messages have their place in the window
-			shut.addAll(part.failedOffsets().holes(part.cursor, edge), 0)
+		if full && !d.st.Keyed() { // only the failed messages have their place in the window
+			shut.AddAll(part.FailedOffsets().Holes(part.Cursor(), edge), 0)
 		}
 		if reserved != nil {
-			shut.addAll(reserved[i], 0)
+			shut.AddAll(reserved[i], 0)
 		}
-		var sweep interval
+		var sweep state.Interval
 		// At the limit of acked ranges, the ack of the message at the cursor may be the only one accepted.
-		if order.sweeps && len(part.acked) < ahead {
+		if order.sweeps && len(part.Acked()) < ahead {
 			sweep = d.at(n).sweep
 		}
-		sweep = interval{min(max(sweep.from, part.cursor), edge), min(max(sweep.to, part.cursor), edge)}
-		bounds := []model.Offset{part.cursor, sweep.from, sweep.to, edge, noEnd}
+		sweep = state.Interval{From: min(max(sweep.From, part.Cursor()), edge), To: min(max(sweep.To, part.Cursor()), edge)}
+		bounds := []model.Offset{part.Cursor(), sweep.From, sweep.To, edge, state.NoEnd}
 		for k, from := range bounds[:len(bounds)-1] {
-			x := interval{from, bounds[k+1]}
-			if o, ok := part.opening(n, shut, x); ok && (o.old || !full) {
+			x := state.Interval{From: from, To: bounds[k+1]}
+			if o, ok := opening(part, n, shut, x); ok && (o.old || !full) {
 				o.resumes = x == sweep
 				all = append(all, o)
 			}
@@ -96,13 +99,6 @@ func (d *sharedDelivery) offer(h host.Group, holder uint64, order turn, reserved
 	}
 	slices.SortStableFunc(all, func(a, b offered) int { return cmp.Compare(d.rank(&a, order), d.rank(&b, order)) })
 	return all
-}
-
-func (p *partition) failedOffsets() (out intervals) {
-	for i := range p.failed {
-		out.push(p.failed[i].offset)
-	}
-	return out
 }
 
 // rank orders the ranges of a grant.
@@ -115,7 +111,7 @@ func (d *sharedDelivery) rank(o *offered, order turn) int {
 		rank++
 	}
 	if o.old == order.newFirst {
-		rank += 2 * len(d.st.partitions)
+		rank += 2 * len(d.st.Partitions())
 	}
 	return rank
 }
@@ -131,7 +127,7 @@ func (d *sharedDelivery) oldRotation(order turn) *model.Partition {
 
 // distance counts the steps from one partition to another, wrapping around.
 func (d *sharedDelivery) distance(from, to model.Partition) int {
-	n := len(d.st.partitions)
+	n := len(d.st.Partitions())
 	return (int(to)%n - int(from)%n + n) % n
 }
 
@@ -153,28 +149,28 @@ func (d *sharedDelivery) fill(resp *call.Granted, ranges []offered, order turn) 
 }
 
 // rotate continues the turns after a delivery, whose ranges are still in the order of their grant.
-func (d *sharedDelivery) rotate(order turn, got *leased) {
-	last := got.ranges[len(got.ranges)-1].Partition
-	if !got.fresh {
+func (d *sharedDelivery) rotate(order turn, got *state.Leased) {
+	last := got.Ranges[len(got.Ranges)-1].Partition
+	if !got.Fresh {
 		*d.oldRotation(order) = last + 1
 	} else if d.distance(order.origin, last) >= d.distance(order.origin, d.next) {
 		d.next = last + 1 // unless later grants have moved further
 	}
 	d.redelivered = false
-	for _, r := range got.ranges {
+	for _, r := range got.Ranges {
 		// The failures of an outage have used no attempt.
-		if isRetry := d.st.partitions[r.Partition].failure(r.From) != nil; !isRetry {
+		if isRetry := d.st.Partition(r.Partition).Failure(r.From) != nil; !isRetry {
 			continue
 		}
-		d.redelivered = !got.fresh
+		d.redelivered = !got.Fresh
 		if !order.sweeps {
 			continue
 		}
 		// A sweep ends at the edge of its start. Otherwise a stream of new failures would keep it from wrapping.
-		if sweep := &d.at(r.Partition).sweep; sweep.from <= r.From && r.To <= sweep.to {
-			sweep.from = r.To
+		if sweep := &d.at(r.Partition).sweep; sweep.From <= r.From && r.To <= sweep.To {
+			sweep.From = r.To
 		} else {
-			*sweep = interval{r.To, max(r.To, d.st.partitions[r.Partition].edge())}
+			*sweep = state.Interval{From: r.To, To: max(r.To, d.st.Partition(r.Partition).Edge())}
 		}
 	}
 	if order.headsOnly {
@@ -215,33 +211,33 @@ func (o *offered) countBelow(end model.Offset) uint64 {
 }
 
 // opening returns the messages of an interval that are neither acked nor shut, or false if there are none.
-func (p *partition) opening(n model.Partition, shut intervals, within interval) (offered, bool) {
-	o := offered{Range: call.Range{Partition: n, From: within.from, To: within.to, Attempt: 1}}
-	for i, k := p.acked.at(o.From), shut.at(o.From); o.From < o.To && (i < len(p.acked) || k < len(shut)); {
-		var x interval
-		if k == len(shut) || i < len(p.acked) && p.acked[i].from < shut[k].from {
-			x, i = p.acked[i], i+1
+func opening(p *state.Partition, n model.Partition, shut state.Intervals, within state.Interval) (offered, bool) {
+	o := offered{Range: call.Range{Partition: n, From: within.From, To: within.To, Attempt: 1}}
+	for i, k := p.Acked().At(o.From), shut.At(o.From); o.From < o.To && (i < len(p.Acked()) || k < len(shut)); {
+		var x state.Interval
+		if k == len(shut) || i < len(p.Acked()) && p.Acked()[i].From < shut[k].From {
+			x, i = p.Acked()[i], i+1
 		} else {
 			x, k = shut[k], k+1
 		}
 		switch n := len(o.taken); {
-		case x.from <= o.From:
-			o.From = max(o.From, x.to)
-		case x.from >= o.To:
-			i, k = len(p.acked), len(shut)
-		case n > 0 && x.from <= o.taken[n-1].To:
-			o.taken[n-1].To = max(o.taken[n-1].To, x.to)
+		case x.From <= o.From:
+			o.From = max(o.From, x.To)
+		case x.From >= o.To:
+			i, k = len(p.Acked()), len(shut)
+		case n > 0 && x.From <= o.taken[n-1].To:
+			o.taken[n-1].To = max(o.taken[n-1].To, x.To)
 		case n == maxTold:
-			o.To = x.from
+			o.To = x.From
 		default:
-			o.taken = append(o.taken, call.Range{Partition: o.Partition, From: x.from, To: x.to})
+			o.taken = append(o.taken, call.Range{Partition: o.Partition, From: x.From, To: x.To})
 		}
 	}
 	if n := len(o.taken); n > 0 && o.taken[n-1].To >= o.To {
 		o.To, o.taken = o.taken[n-1].From, o.taken[:n-1]
 	}
 	ok := o.From < o.To
-	if o.old = o.From < p.edge(); o.To == noEnd {
+	if o.old = o.From < p.Edge(); o.To == state.NoEnd {
 		o.To = 0
 	}
 	return o, ok

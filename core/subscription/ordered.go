@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // orderedDelivery assigns each partition to one member and delivers its messages in order.
@@ -60,7 +61,7 @@ type partitionMemory struct {
 	owner     model.MemberID
 	delivered model.Offset   // end of what was ever handed out, never below the cursor
 	leased    model.Offset   // end of what is out: what came back lies above it
-	backFrom  model.Offset   // of what an earlier leader gave, this and all above it came back; noEnd: nothing did
+	backFrom  model.Offset   // of what an earlier leader gave, this and all above it came back; state.NoEnd: nothing did
 	leases    []orderedLease // of what is out, by end
 	lapsing   bool           // the end of one is under way
 	position  model.Offset   // where pulls with a sequence go on; below the cursor: at it
@@ -95,10 +96,10 @@ func (d *orderedDelivery) session(id model.MemberID) *orderedSession {
 }
 
 func (d *orderedDelivery) resume(host.Group, *terms) {
-	for i := range d.st.partitions {
-		part := &d.st.partitions[i]
+	for i := range d.st.Partitions() {
+		part := &d.st.Partitions()[i]
 		mem := d.at(model.Partition(i))
-		mem.inherited = part.owner != ""
+		mem.inherited = part.Owner() != ""
 		mem.inheritedOwner = mem.inherited
 		mem.unaccounted = mem.inherited
 		notes := d.noted(model.Partition(i)).notes
@@ -110,24 +111,24 @@ func (*orderedDelivery) restartTimers(host.Group, *terms) {} // its deadlines ar
 
 func (d *orderedDelivery) check(_ host.Group, req call.Request) *model.Error {
 	if g, ok := req.(*call.Grant); ok && g.Detached != nil {
-		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.ref)
+		return model.Errorf(model.FailedPrecondition, "%s is in ordered mode; this pull requires shared mode", d.st.Ref())
 	}
 	return nil
 }
 
-func (*orderedDelivery) seeked(host.Group, []deliveredMessage, *terms) {} // see at
-func (d *orderedDelivery) forgetSessions()                             { d.runs.prune(d.st) }
-func (d *orderedDelivery) processChanged(id model.MemberID)            { d.session(id).run = run{} }
+func (*orderedDelivery) seeked(host.Group, []state.DeliveredMessage, *terms) {} // see at
+func (d *orderedDelivery) forgetSessions()                                   { d.runs.prune(d.st) }
+func (d *orderedDelivery) processChanged(id model.MemberID)                  { d.session(id).run = run{} }
 
 // at is the memory of a partition, made valid.
 func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 	for int(p) >= len(d.partitions) {
 		d.partitions = append(d.partitions, partitionMemory{})
 	}
-	mem, part := &d.partitions[p], &d.st.partitions[p]
-	if mem.fence != part.fence {
-		fresh := partitionMemory{fence: part.fence, owner: part.owner, backFrom: noEnd}
-		if mem.owner != part.owner {
+	mem, part := &d.partitions[p], d.st.Partition(p)
+	if mem.fence != part.Fence() {
+		fresh := partitionMemory{fence: part.Fence(), owner: part.Owner(), backFrom: state.NoEnd}
+		if mem.owner != part.Owner() {
 			// A skip not yet confirmed goes to the next owner; a seek is a new beginning.
 			fresh.skipped, fresh.skip = mem.skipped, mem.skip
 		} else {
@@ -140,18 +141,18 @@ func (d *orderedDelivery) at(p model.Partition) *partitionMemory {
 		}
 		*mem = fresh
 	}
-	mem.seenCursor = part.cursor
-	mem.delivered, mem.leased = max(mem.delivered, part.cursor), max(mem.leased, part.cursor)
+	mem.seenCursor = part.Cursor()
+	mem.delivered, mem.leased = max(mem.delivered, part.Cursor()), max(mem.leased, part.Cursor())
 	return mem
 }
 
 // ownedBy lists a member's partitions, ascending.
 func (d *orderedDelivery) ownedBy(m model.MemberID) []model.Partition {
-	if d.ownedAt != d.st.generation {
-		d.ownedAt = d.st.generation
-		d.owned = make(map[model.MemberID][]model.Partition, len(d.st.members))
-		for i := range d.st.partitions {
-			if o := d.st.partitions[i].owner; o != "" {
+	if d.ownedAt != d.st.Generation() {
+		d.ownedAt = d.st.Generation()
+		d.owned = make(map[model.MemberID][]model.Partition, len(d.st.Members()))
+		for i := range d.st.Partitions() {
+			if o := d.st.Partitions()[i].Owner(); o != "" {
 				d.owned[o] = append(d.owned[o], model.Partition(i))
 			}
 		}
@@ -161,7 +162,7 @@ func (d *orderedDelivery) ownedBy(m model.MemberID) []model.Partition {
 
 // grant says what a member may read now.
 func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms) (*call.Granted, *model.Error) {
-	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == kindAssign {
+	if len(d.ownedBy(req.Member)) == 0 && d.ls.busy == state.KindAssign {
 		return nil, nil
 	}
 	s := d.session(req.Member)
@@ -172,12 +173,12 @@ func (d *orderedDelivery) grant(h host.Group, _ *wait, req *call.Grant, t *terms
 	s.flow = req.FlowControl
 	skipping := d.mayHaveSkips(req.Member)
 	d.confirmSkips(skipping, req.PullSequence)
-	resp := &call.Granted{Member: req.Member, Generation: d.st.generation, Replay: replay,
+	resp := &call.Granted{Member: req.Member, Generation: d.st.Generation(), Replay: replay,
 		Skipped: d.skips(skipping)}
 	if replay {
 		resp.Ranges, _ = between(s.run.replay(d.st, req.Member))
 		for _, r := range resp.Ranges {
-			resp.Acked, _ = d.st.partitions[r.Partition].tell(resp.Acked, r, math.MaxInt)
+			resp.Acked, _ = tellAcked(d.st.Partition(r.Partition), resp.Acked, r, math.MaxInt)
 		}
 		return resp, nil
 	}
@@ -230,15 +231,15 @@ func (d *orderedDelivery) grantNew(h host.Group, req *call.Grant, resp *call.Gra
 func (d *orderedDelivery) grantPartition(
 	h host.Group, p model.Partition, req *call.Grant, resp *call.Granted, allowed *allowance, t *terms,
 ) (r call.Range, isGranted bool) {
-	mem, part := d.at(p), &d.st.partitions[p]
+	mem, part := d.at(p), d.st.Partition(p)
 	if !mem.mayDeliver(part, t) {
 		return r, false
 	}
-	from := part.cursor
+	from := part.Cursor()
 	if req.PullSequence != 0 {
 		from = max(from, mem.position)
 	}
-	r = call.Range{Partition: p, From: part.acked.free(from), Attempt: 1}
+	r = call.Range{Partition: p, From: part.Acked().Free(from), Attempt: 1}
 	room := allowed.of(mem.out(part))
 	to := mem.bound(d.noted(p), r.From, room, h.Now(), t)
 	if to <= r.From {
@@ -248,10 +249,10 @@ func (d *orderedDelivery) grantPartition(
 	if uint64(to-r.From) < uint64(cmp.Or(req.MaxMessages, manyMessages)) {
 		r.To = to // else it is far: the delivery sees to it
 	}
-	if part.failedAt(r.From) < len(part.failed) {
+	if part.FailedAt(r.From) < len(part.Failed()) {
 		resp.Room = math.MaxUint32 // no limit; it tells the gateway that the delivery may split ranges
 	}
-	resp.Acked, r.To = part.tell(resp.Acked, r, maxTold)
+	resp.Acked, r.To = tellAcked(part, resp.Acked, r, maxTold)
 	return r, true
 }
 
@@ -259,7 +260,7 @@ func (d *orderedDelivery) grantPartition(
 func (d *orderedDelivery) probeOrder(owned []model.Partition, first int) []model.Partition {
 	var untried, failed []model.Partition
 	for _, p := range slices.Concat(owned[first:], owned[:first]) {
-		if part := &d.st.partitions[p]; part.failure(part.cursor) == nil {
+		if part := d.st.Partition(p); part.Failure(part.Cursor()) == nil {
 			untried = append(untried, p)
 		} else {
 			failed = append(failed, p)
@@ -308,27 +309,18 @@ func (d *orderedDelivery) turnRun(s *orderedSession, req *call.Grant) (replay bo
 }
 
 // valid says whether the member still owns the partition, and no seek moved it since.
-func (r *recordedRange) valid(st *subscription, m model.MemberID) bool {
-	part := &st.partitions[r.Partition]
-	return part.owner == m && part.fence == r.fence
+func (r *recordedRange) valid(st *state.Subscription, m model.MemberID) bool {
+	part := st.Partition(r.Partition)
+	return part.Owner() == m && part.Fence() == r.fence
 }
 
 // replay is what is left of the recorded answer: without partitions lost or
 // moved since, and without what is acked.
-func (r *run) replay(st *subscription, m model.MemberID) (out []call.Range) {
+func (r *run) replay(st *state.Subscription, m model.MemberID) (out []call.Range) {
 	for _, rec := range r.ranges {
 		if rec.valid(st, m) {
-			out = append(out, st.partitions[rec.Partition].open(rec.Range)...)
+			out = append(out, st.Partition(rec.Partition).Open(rec.Range)...)
 		}
-	}
-	return out
-}
-
-// open are the parts of a range that are not acked.
-func (p *partition) open(r call.Range) (out []call.Range) {
-	for _, x := range p.acked.holes(max(r.From, p.cursor), r.To) {
-		r.From, r.To = x.from, x.to
-		out = append(out, r)
 	}
 	return out
 }
@@ -361,11 +353,11 @@ func (d *orderedDelivery) confirmSkips(owned []model.Partition, sequence uint64)
 	}
 }
 
-func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted grantedFrom, t *terms) bool {
-	allowed := d.allowance(mb.id, t)
-	for _, p := range d.changedSince(mb.id, granted.idle) {
-		part, mem := &d.st.partitions[p], d.at(p)
-		from := part.acked.free(max(part.cursor, mem.position))
+func (d *orderedDelivery) hasUngranted(h host.Group, mb *state.Member, granted grantedFrom, t *terms) bool {
+	allowed := d.allowance(mb.ID(), t)
+	for _, p := range d.changedSince(mb.ID(), granted.idle) {
+		part, mem := d.st.Partition(p), d.at(p)
+		from := part.Acked().Free(max(part.Cursor(), mem.position))
 		room := allowed.of(mem.out(part))
 		if granted.misses(p, from) && mem.mayDeliver(part, t) && mem.bound(d.noted(p), from, room, h.Now(), t) > from {
 			return true
@@ -379,23 +371,23 @@ func (d *orderedDelivery) hasUngranted(h host.Group, mb *member, granted granted
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
 func (d *orderedDelivery) deliver(h host.Group, w *wait, req *call.Deliver) {
 	for _, end := range req.Ends {
-		if d.st.inRange(end.Partition) == nil {
+		if d.st.InRange(end.Partition) == nil {
 			mem := d.at(end.Partition)
 			mem.logEnd = max(mem.logEnd, end.Offset)
 		}
 	}
-	c := &skipCommand{id: d.st.id}
+	c := &state.SkipCommand{ID: d.st.ID()}
 	for _, skip := range req.Skips {
-		part := &d.st.partitions[skip.Partition]
-		if skip.To > part.cursor && d.st.accepts(req.Member, req.Generation, skip.Partition) {
-			c.to = append(c.to, place{skip.Partition, skip.To})
+		part := d.st.Partition(skip.Partition)
+		if skip.To > part.Cursor() && d.st.Accepts(req.Member, req.Generation, skip.Partition) {
+			c.To = append(c.To, state.Place{Partition: skip.Partition, Offset: skip.To})
 		}
 	}
 	d.m.hold(w)
-	var cmd command = c
-	if passes := d.st.passes(req); len(passes) > 0 {
-		cmd = &passCommand{skip: *c, passes: passes, limit: d.m.aheadLimit(h)}
-	} else if len(c.to) == 0 {
+	var cmd state.Command = c
+	if passes := passesOf(d.st, req); len(passes) > 0 {
+		cmd = &state.PassCommand{Skip: *c, Passes: passes, Limit: d.m.aheadLimit(h)}
+	} else if len(c.To) == 0 {
 		h.ReadIndex(w.ref)
 		return
 	}
@@ -419,7 +411,7 @@ func (d *orderedDelivery) skipped(ranges []call.Range) {
 // finishDeliver records what goes out, and says so.
 func (d *orderedDelivery) finishDeliver(h host.Group, w *wait, req *call.Deliver) {
 	s := d.session(req.Member)
-	resp := &call.Delivered{Generation: d.st.generation}
+	resp := &call.Delivered{Generation: d.st.Generation()}
 	if s == nil || d.ls.leavingNow(req.Member) {
 		d.m.finish(h, w, resp, nil) // its session ended: nothing may go out
 		return
@@ -460,18 +452,18 @@ func (d *orderedDelivery) record(
 	allowed := d.allowance(req.Member, t)
 	reach := make(map[model.Partition]model.Offset, len(req.Ranges))
 	for _, r := range req.Ranges {
-		part, mem := &d.st.partitions[r.Partition], d.at(r.Partition)
+		part, mem := d.st.Partition(r.Partition), d.at(r.Partition)
 		// What is acked meanwhile need not go out. What begins above the place
 		// where this run stands was granted to an earlier one, and leaves a gap.
 		from, on := reach[r.Partition]
-		if from = max(from, part.cursor); !on && req.PullSequence != 0 {
+		if from = max(from, part.Cursor()); !on && req.PullSequence != 0 {
 			from = max(from, mem.position)
 		}
-		leavesGap := r.From > part.acked.free(from)
-		if leavesGap || !mem.mayDeliver(part, t) || !d.st.accepts(req.Member, req.Generation, r.Partition) {
+		leavesGap := r.From > part.Acked().Free(from)
+		if leavesGap || !mem.mayDeliver(part, t) || !d.st.Accepts(req.Member, req.Generation, r.Partition) {
 			continue
 		}
-		r.From = part.acked.free(max(r.From, from)) // a deposed leader may have granted an earlier position
+		r.From = part.Acked().Free(max(r.From, from)) // a deposed leader may have granted an earlier position
 		wasOut := mem.out(part)
 		r.To = min(r.To, mem.bound(d.noted(r.Partition), r.From, allowed.of(wasOut), now, t))
 		reach[r.Partition] = max(from, r.To)
@@ -484,8 +476,8 @@ func (d *orderedDelivery) record(
 		added := mem.out(part) - wasOut
 		allowed.take(wasOut, added)
 		leased += added
-		for _, open := range part.open(r) {
-			out = part.tries(out, open)
+		for _, open := range part.Open(r) {
+			out = part.Tries(out, open)
 		}
 		s.next = r.Partition + 1
 	}
@@ -493,14 +485,14 @@ func (d *orderedDelivery) record(
 	if req.PullSequence != 0 && (len(out) > 0 || len(req.Skips) == 0 && len(req.Filtered) == 0) {
 		s.run.recorded = true
 		for _, r := range out {
-			s.run.ranges = append(s.run.ranges, recordedRange{r, d.st.partitions[r.Partition].fence})
+			s.run.ranges = append(s.run.ranges, recordedRange{r, d.st.Partition(r.Partition).Fence()})
 		}
 	}
 	return out, leased
 }
 
 // mayDeliver reports whether a partition takes part in pulls now. A probe must not wait behind older deliveries.
-func (mem *partitionMemory) mayDeliver(part *partition, t *terms) bool {
+func (mem *partitionMemory) mayDeliver(part *state.Partition, t *terms) bool {
 	if mem.isMoving() || t.quota == 0 {
 		return false
 	}
@@ -508,24 +500,24 @@ func (mem *partitionMemory) mayDeliver(part *partition, t *terms) bool {
 		return true
 	}
 	isAllowed := t.admits.Failed
-	if part.failure(part.cursor) == nil {
+	if part.Failure(part.Cursor()) == nil {
 		isAllowed = t.admits.Untried
 	}
 	return isAllowed && mem.out(part) == 0
 }
 
-func (d *orderedDelivery) memberStatus(_ host.Group, mb *member) memberStatus {
-	status := memberStatus{partitions: d.ownedBy(mb.id)}
-	for _, p := range d.activeByOwner()[mb.id] {
-		status.leased += d.at(p).out(&d.st.partitions[p])
+func (d *orderedDelivery) memberStatus(_ host.Group, mb *state.Member) memberStatus {
+	status := memberStatus{partitions: d.ownedBy(mb.ID())}
+	for _, p := range d.activeByOwner()[mb.ID()] {
+		status.leased += d.at(p).out(d.st.Partition(p))
 	}
 	return status
 }
 
 func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus {
-	part, mem := &d.st.partitions[p], d.at(p)
+	part, mem := d.st.Partition(p), d.at(p)
 	status := partitionStatus{mem.out(part), mem.deliveredAt, noLimit}
-	if l, ok := limited[part.owner]; ok {
+	if l, ok := limited[part.Owner()]; ok {
 		status.limit = l
 	} else if mem.leased >= d.noted(p).isolationEnd(t) {
 		status.limit = limitIsolation
@@ -534,7 +526,7 @@ func (d *orderedDelivery) partitionStatus(p model.Partition, limited memberLimit
 }
 
 func (d *orderedDelivery) audit(a *audit.Report) {
-	a.AtMost("sessions of a delivery mode", len(d.runs), len(d.st.members))
+	a.AtMost("sessions of a delivery mode", len(d.runs), len(d.st.Members()))
 	d.auditLeases(a)
 	d.auditActive(a)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // Ranks of a partition, by how gladly its holder gives it up.
@@ -104,33 +105,33 @@ func share(owners []int, quota []int, free []int) map[int]int {
 
 // assign says which partitions get a new owner now, and marks those that their
 // holders have to give up first.
-func (d *orderedDelivery) assign(h host.Group) []change {
+func (d *orderedDelivery) assign(h host.Group) []state.Change {
 	now := h.Now()
-	t := d.m.terms(h, d.st.id)
+	t := d.m.terms(h, d.st.ID())
 	ackDeadline := t.ack
-	members := slices.SortedFunc(slices.Values(d.st.members), func(a, b member) int {
-		return cmp.Compare(a.joined, b.joined)
+	members := slices.SortedFunc(slices.Values(d.st.Members()), func(a, b state.Member) int {
+		return cmp.Compare(a.Joined(), b.Joined())
 	})
 	members = slices.DeleteFunc(members, d.givesUpPartitions)
 	index := make(map[model.MemberID]int, len(members))
 	for i, mb := range members {
-		index[mb.id] = i
+		index[mb.ID()] = i
 	}
-	owners := make([]int, len(d.st.partitions))
-	for p := range d.st.partitions {
+	owners := make([]int, len(d.st.Partitions()))
+	for p := range d.st.Partitions() {
 		owners[p] = -1
-		if i, stays := index[d.st.partitions[p].owner]; stays {
+		if i, stays := index[d.st.Partitions()[p].Owner()]; stays {
 			owners[p] = i
 		}
 	}
 	certain := now >= d.m.lead.since.Add(ackDeadline)
 	d.inheriting, d.revoking, d.settleAt = false, false, model.Never
 	give, quota := plan(owners, len(members), func(p int) int {
-		r := rank(d.at(model.Partition(p)), &d.st.partitions[p], certain)
+		r := rank(d.at(model.Partition(p)), &d.st.Partitions()[p], certain)
 		return d.calm(p, r, now, t.session)
 	})
 	var free []int
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		mem := d.at(model.Partition(p))
 		if !give[p] {
 			mem.handover = handover{}
@@ -150,10 +151,10 @@ func (d *orderedDelivery) assign(h host.Group) []change {
 		}
 	}
 	to := share(owners, quota, free)
-	changes := make([]change, 0, len(to))
+	changes := make([]state.Change, 0, len(to))
 	for _, p := range slices.Sorted(maps.Keys(to)) {
-		changes = append(changes, change{model.Partition(p), members[to[p]].id})
-		if d.st.partitions[p].fence > 1 { // else nobody ever had it
+		changes = append(changes, state.Change{Partition: model.Partition(p), Owner: members[to[p]].ID()})
+		if d.st.Partitions()[p].Fence() > 1 { // else nobody ever had it
 			d.noteShift(p, now, t.session)
 		}
 	}
@@ -165,7 +166,7 @@ func (d *orderedDelivery) awaitsMembers() bool { return d.revoking }
 // rank says how gladly a partition is given up: one already being given up
 // first, then one with nothing outstanding. What an earlier leader delivered is
 // not known, so an inherited one stays until its ack deadline has passed.
-func rank(mem *partitionMemory, part *partition, certain bool) int {
+func rank(mem *partitionMemory, part *state.Partition, certain bool) int {
 	switch {
 	case mem.inheritedOwner && !certain:
 		return mayNotGive

@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // orderedLease is on the messages up to its end, from the end of the one before on.
@@ -61,18 +62,18 @@ func (d *orderedDelivery) void(p model.Partition, offset model.Offset) {
 }
 
 // lapses lists the first message of each partition that came due.
-func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
-	for i := range d.partitions[:min(len(d.partitions), len(d.st.partitions))] {
-		p, part := model.Partition(i), &d.st.partitions[i]
+func (d *orderedDelivery) lapses(now model.Mono) (due []state.Lapse) {
+	for i := range d.partitions[:min(len(d.partitions), len(d.st.Partitions()))] {
+		p, part := model.Partition(i), &d.st.Partitions()[i]
 		mem := d.at(p)
-		mem.leases = slices.DeleteFunc(mem.leases, func(l orderedLease) bool { return l.to <= part.cursor })
-		from := part.cursor
+		mem.leases = slices.DeleteFunc(mem.leases, func(l orderedLease) bool { return l.to <= part.Cursor() })
+		from := part.Cursor()
 		for k := 0; k < len(mem.leases) && !mem.lapsing; k++ {
 			l := mem.leases[k]
-			first := part.acked.free(from)
+			first := part.Acked().Free(from)
 			if from = l.to; l.deadline <= now && first < l.to {
 				mem.lapsing = true
-				due = append(due, part.lapse(p, first))
+				due = append(due, lapseOf(part, p, first))
 			}
 		}
 	}
@@ -82,13 +83,13 @@ func (d *orderedDelivery) lapses(now model.Mono) (due []lapse) {
 // expire proposes that what came due comes again.
 func (d *orderedDelivery) expire(h host.Group) {
 	d.honorExtensions(h)
-	due, t := d.lapses(h.Now()), d.m.terms(h, d.st.id)
+	due, t := d.lapses(h.Now()), d.m.terms(h, d.st.ID())
 	d.isolateAfter(due, &t)
-	if len(due) == 0 || d.m.propose(h, &lapseCommand{id: d.st.id, lapses: due}) {
+	if len(due) == 0 || d.m.propose(h, &state.LapseCommand{ID: d.st.ID(), Lapses: due}) {
 		return
 	}
 	for _, l := range due {
-		d.at(l.partition).lapsing = false // it comes due again at the next Tick
+		d.at(l.Partition).lapsing = false // it comes due again at the next Tick
 	}
 }
 
@@ -96,7 +97,7 @@ func (d *orderedDelivery) expire(h host.Group) {
 func (d *orderedDelivery) room(m model.MemberID, t *terms) uint64 {
 	out, all := uint64(0), uint64(0)
 	for _, p := range d.activeByOwner()[m] {
-		out += d.at(p).out(&d.st.partitions[p])
+		out += d.at(p).out(d.st.Partition(p))
 	}
 	room := t.member - min(out, t.member)
 	if t.total == 0 {
@@ -104,18 +105,18 @@ func (d *orderedDelivery) room(m model.MemberID, t *terms) uint64 {
 	}
 	for _, active := range d.activeByOwner() { // order: it only adds
 		for _, p := range active {
-			all += d.at(p).out(&d.st.partitions[p])
+			all += d.at(p).out(d.st.Partition(p))
 		}
 	}
 	return min(room, t.total-min(all, t.total))
 }
 
 // out counts the messages of a partition that are given and not acked.
-func (mem *partitionMemory) out(part *partition) uint64 {
-	if mem.leased <= part.cursor {
+func (mem *partitionMemory) out(part *state.Partition) uint64 {
+	if mem.leased <= part.Cursor() {
 		return 0
 	}
-	return uint64(mem.leased-part.cursor) - part.acked.within(part.cursor, mem.leased)
+	return uint64(mem.leased-part.Cursor()) - part.Acked().Within(part.Cursor(), mem.leased)
 }
 
 // bound is where a range that begins at an offset has to end: at what is paused,
@@ -124,29 +125,29 @@ func (mem *partitionMemory) out(part *partition) uint64 {
 func (mem *partitionMemory) bound(
 	part notedPartition, from model.Offset, room uint64, now model.Mono, t *terms,
 ) model.Offset {
-	to := noEnd
-	if start := max(from, mem.leased); uint64(noEnd-start) > room {
+	to := state.NoEnd
+	if start := max(from, mem.leased); uint64(state.NoEnd-start) > room {
 		to = start + model.Offset(room)
 	}
 	to = min(to, part.delayedFrom(now), part.isolationEnd(t))
-	if o, ok := part.condemned(t); ok {
+	if o, ok := firstCondemned(part.Partition, t); ok {
 		to = min(to, max(o, from)) // nothing goes out beyond it until it is moved
 	}
 	if t.attempts == 0 {
 		return to
 	}
-	for _, f := range part.failed[part.failedAt(from):] {
+	for _, f := range part.Failed()[part.FailedAt(from):] {
 		// While a later message is being moved, condemned names that one and not this.
-		if f.exhausted(t.attempts) {
-			return min(to, f.offset)
+		if f.Exhausted(t.attempts) {
+			return min(to, f.Offset())
 		}
-		if f.attempts+2 < t.attempts {
+		if f.Attempts()+2 < t.attempts {
 			continue
 		}
-		if f.offset == from {
+		if f.Offset() == from {
 			return min(to, from+1)
 		}
-		return min(to, f.offset)
+		return min(to, f.Offset())
 	}
 	return to
 }
@@ -154,29 +155,29 @@ func (mem *partitionMemory) bound(
 // checkDelivered refuses an ack above what was delivered. What an earlier leader
 // delivered is not known here: then the log's end decides, freshly read.
 func (d *orderedDelivery) checkDelivered(w want, ends map[model.Partition]model.Offset) *model.Error {
-	mem := d.at(w.partition)
+	mem := d.at(w.Partition)
 	switch {
-	case w.end() <= mem.delivered:
+	case w.End() <= mem.delivered:
 		return nil
-	case !mem.inherited && w.next > mem.delivered:
+	case !mem.inherited && w.Next > mem.delivered:
 		return model.Invalid("up_to", "partition %d: next_offset %d is above %d, the end of the delivered messages; "+
-			"seek to skip messages", w.partition, w.next, mem.delivered)
+			"seek to skip messages", w.Partition, w.Next, mem.delivered)
 	case !mem.inherited:
-		return model.Invalid("offsets", "partition %d: offset %d was not delivered", w.partition, w.end()-1)
+		return model.Invalid("offsets", "partition %d: offset %d was not delivered", w.Partition, w.End()-1)
 	}
-	end, ok := ends[w.partition]
+	end, ok := ends[w.Partition]
 	if !ok {
 		return model.Reasoned(model.FailedPrecondition, call.ReasonCheckEnd, 0,
 			"partition %d: offset %d is beyond the known deliveries; retry with the log's end offset",
-			w.partition, w.end())
+			w.Partition, w.End())
 	}
-	if w.next > end {
+	if w.Next > end {
 		return model.Invalid("up_to", "partition %d: next_offset %d is above the end %d of the log",
-			w.partition, w.next, end)
+			w.Partition, w.Next, end)
 	}
-	if w.end() > end {
+	if w.End() > end {
 		return model.Invalid("offsets", "partition %d: offset %d is not below the end %d of the log",
-			w.partition, w.end()-1, end)
+			w.Partition, w.End()-1, end)
 	}
 	return nil
 }
@@ -186,52 +187,52 @@ func (d *orderedDelivery) checkDelivered(w want, ends map[model.Partition]model.
 func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 	ends := endsOf(req.Ends)
 	w.results, w.places = nil, nil
-	c := &lapseCommand{id: d.st.id, nack: d.st.nackNumber(req)}
+	c := &state.LapseCommand{ID: d.st.ID(), Nack: nackNumberOf(d.st, req)}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
 	for _, want := range wantsOf(d.st, acks) {
-		result := call.AckResult{Partition: want.partition, Err: want.err}
-		if want.err == nil && c.nack.repeats(d.st.partitions[want.partition].nack) {
-			result.Cursor = d.st.partitions[want.partition].cursor
+		result := call.AckResult{Partition: want.Partition, Err: want.err}
+		if want.err == nil && c.Nack.Repeats(d.st.Partition(want.Partition).Nack()) {
+			result.Cursor = d.st.Partition(want.Partition).Cursor()
 			w.results = append(w.results, result) // it took effect, whatever came after it
 			continue
 		}
-		if result.Err == nil && want.void {
-			result.Err = d.st.fenced(&ack{member: req.Member, generation: req.Generation}, want.partition)
+		if result.Err == nil && want.Void {
+			result.Err = d.st.Fenced(&state.Ack{Member: req.Member, Generation: req.Generation}, want.Partition)
 		}
 		if result.Err == nil && d.ls.leavingNow(req.Member) { // its entry would come too late to have any effect
-			result.Err = d.st.sessionOver(req.Member)
+			result.Err = sessionOver(d.st, req.Member)
 		}
 		if result.Err == nil {
 			result.Err = d.checkDelivered(want, ends)
 		}
 		if want.err == nil {
-			result.Cursor = d.st.partitions[want.partition].cursor
+			result.Cursor = d.st.Partition(want.Partition).Cursor()
 		}
-		back := noEnd // what lies at or above it is back
+		back := state.NoEnd // what lies at or above it is back
 		if want.err == nil {
-			if mem := d.at(want.partition); mem.delivered >= want.end() {
+			if mem := d.at(want.Partition); mem.delivered >= want.End() {
 				back = mem.leased
 			} else {
 				back = mem.backFrom
 			}
 		}
-		for _, x := range want.ahead {
-			for o := x.from; o < min(x.to, back) && result.Err == nil; o++ {
+		for _, x := range want.Ahead {
+			for o := x.From; o < min(x.To, back) && result.Err == nil; o++ {
 				w.places = append(w.places, len(w.results))
-				c.lapses = append(c.lapses, d.st.partitions[want.partition].lapse(want.partition, o))
+				c.Lapses = append(c.Lapses, lapseOf(d.st.Partition(want.Partition), want.Partition, o))
 			}
 		}
-		if result.Err == nil && c.nack.sequence != 0 {
-			c.marks = append(c.marks, mark{want.partition, d.st.partitions[want.partition].fence})
+		if result.Err == nil && c.Nack.Sequence != 0 {
+			c.Marks = append(c.Marks, state.Mark{Partition: want.Partition, Fence: d.st.Partition(want.Partition).Fence()})
 		}
 		w.results = append(w.results, result)
 	}
-	if len(c.lapses)+len(c.marks) == 0 {
+	if len(c.Lapses)+len(c.Marks) == 0 {
 		d.m.confirm(h, w, &call.Acked{Results: w.results}, nil)
 		return
 	}
 	d.m.hold(w)
-	if c.nack.sequence != 0 {
+	if c.Nack.Sequence != 0 {
 		h.Probe(probe.NackProposed)
 	}
 	d.m.proposeNack(h, w, c, req.Delay)
@@ -239,19 +240,21 @@ func (d *orderedDelivery) nack(h host.Group, w *wait, req *call.NackCursors) {
 
 // extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
 func (d *orderedDelivery) extend(h host.Group, req *call.ExtendLeases, t *terms) (extendedLeases, *model.Error) {
-	c := &extendCommand{id: d.st.id, by: req.Extension}
+	c := &state.ExtendCommand{ID: d.st.ID(), By: req.Extension}
 	done := extendedLeases{entry: c}
 	acks := &call.AckCursors{Member: req.Member, Generation: req.Generation, Offsets: req.Offsets}
 	for _, want := range wantsOf(d.st, acks) {
-		result := call.AckResult{Partition: want.partition, Err: want.err}
+		result := call.AckResult{Partition: want.Partition, Err: want.err}
 		if result.Err == nil {
-			result.Cursor = d.st.partitions[want.partition].cursor
+			result.Cursor = d.st.Partition(want.Partition).Cursor()
 			result.Err = d.extendOne(want, req, h.Now(), t.ack)
 		}
 		if result.Err == nil {
-			c.items = append(c.items, returned{want.partition, req.Generation, want.end() - 1, 0})
-		} else if want.err == nil && !want.void { // a fence has its own place in the assignment
-			done.expired = append(done.expired, call.PartitionOffset{Partition: want.partition, Offset: want.end() - 1})
+			c.Items = append(c.Items, state.Returned{
+				Partition: want.Partition, Generation: req.Generation, Offset: want.End() - 1,
+			})
+		} else if want.err == nil && !want.Void { // a fence has its own place in the assignment
+			done.expired = append(done.expired, call.PartitionOffset{Partition: want.Partition, Offset: want.End() - 1})
 		}
 		done.results = append(done.results, result)
 	}
@@ -259,18 +262,18 @@ func (d *orderedDelivery) extend(h host.Group, req *call.ExtendLeases, t *terms)
 }
 
 func (d *orderedDelivery) extendOne(w want, req *call.ExtendLeases, now model.Mono, by time.Duration) *model.Error {
-	if w.void {
-		return d.st.fenced(&ack{member: req.Member, generation: req.Generation}, w.partition)
+	if w.Void {
+		return d.st.Fenced(&state.Ack{Member: req.Member, Generation: req.Generation}, w.Partition)
 	}
-	mem, last := d.at(w.partition), w.end()-1
-	isAcked := d.st.partitions[w.partition].isAcked(last)
+	mem, last := d.at(w.Partition), w.End()-1
+	isAcked := d.st.Partition(w.Partition).IsAcked(last)
 	isExpiring := mem.lapsing && mem.due(last, now)
 	if isAcked && isExpiring {
 		return nil // the lease that expires is that of other messages, and must stay due
 	}
 	over := last >= mem.leased && last < mem.delivered && !isAcked
 	if over || isExpiring {
-		err := d.st.fencedAt(req.Generation, w.partition)
+		err := d.st.FencedAt(req.Generation, w.Partition)
 		err.Message = "the lease has expired and the message will be redelivered; discard it"
 		return err
 	}
@@ -300,16 +303,16 @@ func (mem *partitionMemory) due(o model.Offset, now model.Mono) bool {
 // honorExtensions postpones the due leases of an ordered subscription that were extended
 // before this leader knew of them.
 func (d *orderedDelivery) honorExtensions(h host.Group) {
-	for p := range d.st.partitions {
-		part := &d.st.partitions[p]
-		if !part.extended() {
+	for p := range d.st.Partitions() {
+		part := &d.st.Partitions()[p]
+		if !part.Extended() {
 			continue
 		}
-		mem, from := d.at(model.Partition(p)), part.cursor
-		for i := 0; mem.inherited && i < len(mem.leases) && from < part.extension.to; i++ {
+		mem, from := d.at(model.Partition(p)), part.Cursor()
+		for i := 0; mem.inherited && i < len(mem.leases) && from < part.Extension().To; i++ {
 			l := &mem.leases[i]
 			if from = l.to; l.deadline <= h.Now() {
-				l.deadline = d.m.untilAge(h, part.extension.ends)
+				l.deadline = d.m.untilAge(h, part.Extension().Ends)
 			}
 		}
 	}
@@ -317,15 +320,15 @@ func (d *orderedDelivery) honorExtensions(h host.Group) {
 
 // endSessions returns the first messages that members held whose sessions end for their
 // silence. Who leaves of its own accord gives back what it holds.
-func (d *orderedDelivery) endSessions(leaves []leaving, t *terms) (out []lapse) {
+func (d *orderedDelivery) endSessions(leaves []state.Leaving, t *terms) (out []state.Lapse) {
 	for _, l := range leaves {
 		if d.ls.asked(l) {
 			continue
 		}
-		for _, p := range d.ownedBy(l.member) {
-			part := &d.st.partitions[p]
-			if part.cursor < d.at(p).leased {
-				out = append(out, part.lapse(p, part.cursor))
+		for _, p := range d.ownedBy(l.Member) {
+			part := d.st.Partition(p)
+			if part.Cursor() < d.at(p).leased {
+				out = append(out, lapseOf(part, p, part.Cursor()))
 			}
 		}
 	}
@@ -337,12 +340,12 @@ func (d *orderedDelivery) endSessions(leaves []leaving, t *terms) (out []lapse) 
 // the first message counts an attempt, although any leased one may be the cause. When the
 // first has one attempt left, or two and the same messages have failed together before,
 // all are delivered one at a time until one is dead-lettered.
-func (d *orderedDelivery) isolateAfter(lapses []lapse, t *terms) {
+func (d *orderedDelivery) isolateAfter(lapses []state.Lapse, t *terms) {
 	for _, l := range lapses {
-		notes := d.noted(l.partition).notes
-		again := l.offset < notes.suspectTo
-		notes.suspectTo = max(notes.suspectTo, d.at(l.partition).leased)
-		switch left := int64(t.attempts) - int64(l.before) - 1; {
+		notes := d.noted(l.Partition).notes
+		again := l.Offset < notes.suspectTo
+		notes.suspectTo = max(notes.suspectTo, d.at(l.Partition).leased)
+		switch left := int64(t.attempts) - int64(l.Before) - 1; {
 		case left <= 0:
 			notes.suspectTo, notes.isolateTo = 0, 0
 		case left == 1 || left == 2 && again:
@@ -352,29 +355,29 @@ func (d *orderedDelivery) isolateAfter(lapses []lapse, t *terms) {
 }
 
 // isolationEnd returns the offset at which isolation stops delivery in an ordered
-// partition, or noEnd.
+// partition, or state.NoEnd.
 func (p notedPartition) isolationEnd(t *terms) model.Offset {
 	if t.attempts == 0 {
-		return noEnd
+		return state.NoEnd
 	}
-	if p.cursor < p.notes.isolateTo {
-		return p.cursor + 1
+	if p.Cursor() < p.notes.isolateTo {
+		return p.Cursor() + 1
 	}
-	for i := range p.failed {
-		if f := &p.failed[i]; p.isolationOf(f, t) == suspect {
-			return f.offset + 1
+	for i := range p.Failed() {
+		if f := &p.Failed()[i]; p.isolationOf(f, t) == suspect {
+			return f.Offset() + 1
 		}
 	}
-	return noEnd
+	return state.NoEnd
 }
 
 // lapseApplied: what came back is void from the lowest of a partition on. Those
 // nacked wait for a while.
-func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out outcome) {
-	st := m.state.subscriptions[c.id]
+func (m *Machine) lapseApplied(h host.Group, p *proposal, c *state.LapseCommand, out state.Outcome) {
+	st := m.state.Subscription(c.ID)
 	if st == nil {
 		for _, w := range p.waits {
-			m.finish(h, w, nil, gone(c.id))
+			m.finish(h, w, nil, state.Gone(c.ID))
 		}
 		return
 	}
@@ -383,30 +386,30 @@ func (m *Machine) lapseApplied(h host.Group, p *proposal, c *lapseCommand, out o
 		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors).Delay)
 		for i, place := range w.places {
 			r := &w.results[place]
-			r.Cursor, r.Err = st.partitions[r.Partition].cursor, cmp.Or(r.Err, out.lapses[i])
+			r.Cursor, r.Err = st.Partition(r.Partition).Cursor(), cmp.Or(r.Err, out.Lapses[i])
 		}
 		m.finish(h, w, &call.Acked{Results: w.results}, nil)
 	}
-	m.advance(h, c.id)
+	m.advance(h, c.ID)
 }
 
-func (d *orderedDelivery) lapsed(c *lapseCommand, out *outcome, nacked bool) {
-	for i, l := range c.lapses {
-		part, err := &d.st.partitions[l.partition], out.lapses[i]
-		if err != nil && err.Reason != model.ReasonThrottled || part.fence != l.fence {
+func (d *orderedDelivery) lapsed(c *state.LapseCommand, out *state.Outcome, nacked bool) {
+	for i, l := range c.Lapses {
+		part, err := d.st.Partition(l.Partition), out.Lapses[i]
+		if err != nil && err.Reason != model.ReasonThrottled || part.Fence() != l.Fence {
 			continue
 		}
-		mem := d.at(l.partition)
+		mem := d.at(l.Partition)
 		if !nacked {
 			mem.lapsing = false // not counted, maybe: it comes again all the same
 		}
-		if out.ended[i] || part.isAcked(l.offset) || nacked && err != nil {
+		if out.Ended[i] || part.IsAcked(l.Offset) || nacked && err != nil {
 			continue
 		}
-		if nacked && mem.delivered <= l.offset { // an earlier leader gave it
-			mem.backFrom = min(mem.backFrom, l.offset)
+		if nacked && mem.delivered <= l.Offset { // an earlier leader gave it
+			mem.backFrom = min(mem.backFrom, l.Offset)
 		}
-		d.void(l.partition, l.offset)
+		d.void(l.Partition, l.Offset)
 	}
 }
 
@@ -435,4 +438,18 @@ func (d *orderedDelivery) nextChance(h host.Group) model.Mono {
 		}
 	}
 	return at
+}
+
+// state.NackNumber is the number of a nack, in the session that its member has now.
+func nackNumberOf(s *state.Subscription, req *call.NackCursors) state.NackNumber {
+	mb := s.Member(req.Member)
+	if mb == nil || req.Sequence == 0 {
+		return state.NackNumber{}
+	}
+	return state.NackNumber{Session: mb.Joined(), Sequence: req.Sequence}
+}
+
+// lapseOf is that a message's delivery ends now.
+func lapseOf(p *state.Partition, number model.Partition, o model.Offset) state.Lapse {
+	return state.Lapse{Partition: number, Fence: p.Fence(), Offset: o, Before: p.Attempts(o), Limit: state.MaxFailed}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file measures the outcomes by which a diagnosis judges a subscription and its members; see call.Outcomes.
@@ -23,14 +24,14 @@ type memberWork struct {
 }
 
 // holderOf returns the session of a lease, or nil. The acks and nacks of Pub/Sub clients do not name their member.
-func (s scope) holderOf(lease health.Lease) *session { return s.ls.sessions[s.st.nameOf(lease.Holder)] }
+func (s scope) holderOf(lease health.Lease) *session { return s.ls.sessions[s.st.NameOf(lease.Holder)] }
 
 // countSuccesses takes the messages that an ack is about to complete. holder may be nil.
-func (s scope) countSuccesses(now model.Mono, holder *session, item ackItem) {
-	part := &s.st.partitions[item.partition]
-	counts := call.OutcomeCounts{Succeeded: uint64(item.next - min(item.next, part.cursor))}
-	for _, x := range item.ahead {
-		counts.Succeeded += uint64(x.to - x.from)
+func (s scope) countSuccesses(now model.Mono, holder *session, item state.AckItem) {
+	part := s.st.Partition(item.Partition)
+	counts := call.OutcomeCounts{Succeeded: uint64(item.Next - min(item.Next, part.Cursor()))}
+	for _, x := range item.Ahead {
+		counts.Succeeded += uint64(x.To - x.From)
 	}
 	s.ls.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 	if holder == nil {
@@ -42,16 +43,16 @@ func (s scope) countSuccesses(now model.Mono, holder *session, item ackItem) {
 }
 
 // countFailure takes a delivery that has just ended without an ack.
-func (s scope) countFailure(now model.Mono, f *failure, report *failureReport, t *terms) {
+func (s scope) countFailure(now model.Mono, f *state.Failure, report *failureReport, t *terms) {
 	var counts call.OutcomeCounts
-	if !f.deferred && f.failures() <= repeatedAttempts {
+	if !f.Deferred() && f.Failures() <= repeatedAttempts {
 		counts.Failed = 1
 	}
-	if f.exhausted(t.attempts) {
+	if f.Exhausted(t.attempts) {
 		counts.GivenUp = 1
 	}
 	s.ls.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
-	if holder := s.ls.sessions[report.member]; holder != nil && !f.deferred {
+	if holder := s.ls.sessions[report.member]; holder != nil && !f.Deferred() {
 		holder.work.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 		holder.work.lastError = report.text
 	}
@@ -66,7 +67,7 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 	}
 	othersSucceed := succeededAt != 0 && now.Sub(succeededAt) <= min(failingFor/2, failingFor-health.PoisonAfter)
 	// After an outage, the message with the longest backoff would otherwise be blamed once the others have succeeded.
-	return othersSucceed && !s.st.hasSeveralRepeatedFailures()
+	return othersSucceed && !hasSeveralRepeatedFailures(s.st)
 }
 
 // describeOutcomes adds the outcomes of deliveries to a description.
@@ -90,8 +91,8 @@ func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 		}
 	}
 	// Several such messages may have something in common, such as a database shard that is down.
-	mayHaveCommonCause := s.st.hasSeveralRepeatedFailures()
-	keepsOrder := !s.st.shared() || t.keyed
+	mayHaveCommonCause := hasSeveralRepeatedFailures(s.st)
+	keepsOrder := !s.st.Shared() || t.keyed
 	for i := range d.Cursors {
 		progress := s.describeProgress(h, model.Partition(i), &d.Cursors[i].Health.Failed)
 		progress.FailsAlone = progress.FailsAlone && !mayHaveCommonCause
@@ -100,11 +101,11 @@ func (s scope) describeOutcomes(h host.Group, d *call.Description, t *terms) {
 	}
 }
 
-func (s *subscription) hasSeveralRepeatedFailures() bool {
+func hasSeveralRepeatedFailures(s *state.Subscription) bool {
 	count := 0
-	for p := range s.partitions {
-		for i := 0; i < len(s.partitions[p].failed) && count < 2; i++ {
-			if f := &s.partitions[p].failed[i]; !f.deferred && f.attempts >= repeatedAttempts {
+	for p := range s.Partitions() {
+		for i := 0; i < len(s.Partitions()[p].Failed()) && count < 2; i++ {
+			if f := &s.Partitions()[p].Failed()[i]; !f.Deferred() && f.Attempts() >= repeatedAttempts {
 				count++
 			}
 		}
@@ -115,7 +116,7 @@ func (s *subscription) hasSeveralRepeatedFailures() bool {
 // currentHandlers leaves out a call whose message was acknowledged after the report.
 func (s scope) currentHandlers(reported call.Handlers) call.Handlers {
 	at := reported.First
-	if s.st.inRange(at.Partition) != nil || s.st.partitions[at.Partition].isAcked(at.Offset) {
+	if s.st.InRange(at.Partition) != nil || s.st.Partition(at.Partition).IsAcked(at.Offset) {
 		return call.Handlers{Reported: reported.Reported}
 	}
 	return reported
@@ -131,7 +132,7 @@ func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.Fa
 	if report := part.notes.find(failed.Offset).report; failed.Present && report != nil {
 		out.FailsAlone = report.failsAlone
 	}
-	f, note := part.failure(part.cursor), part.notes.find(part.cursor)
+	f, note := part.Failure(part.Cursor()), part.notes.find(part.Cursor())
 	if f == nil {
 		return out
 	}
@@ -139,10 +140,10 @@ func (s scope) describeProgress(h host.Group, p model.Partition, failed *call.Fa
 		out.RetriedFor = time.Duration(s.m.age(h) - max(note.firstAt, s.notes.resumedAt))
 	}
 	// Every replica knows of failures, so a failover does not restart this measurement.
-	if !hasAdvanced && part.ackedAhead() == 0 {
+	if !hasAdvanced && part.AckedAhead() == 0 {
 		out.StoppedFor = max(out.StoppedFor, out.RetriedFor)
 	}
-	if f.failures() == 1 && note.until != 0 {
+	if f.Failures() == 1 && note.until != 0 {
 		sinceDelay := max(0, now.Sub(note.until))
 		out.StoppedFor = min(out.StoppedFor, sinceDelay+s.overrunOf(note.report))
 		out.RetriedFor = min(out.RetriedFor, sinceDelay)

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file chooses the probes of an open breaker in shared mode. A grant lists candidates of one message each, and the
@@ -46,9 +47,9 @@ func (d *sharedDelivery) offerProbe(h host.Group, c *competing, t *terms) []offe
 func (d *sharedDelivery) findProbes(h host.Group, t *terms) (found probeCandidates) {
 	untriedProbes, failedProbes := d.ls.gate.ProbeCounts()
 	// A random start passes over partitions that cannot be read, and cannot fall into step with the kinds of probes.
-	first := int(h.Rand() % uint64(len(d.st.partitions)))
-	for i := range d.st.partitions {
-		p := model.Partition((first + i) % len(d.st.partitions))
+	first := int(h.Rand() % uint64(len(d.st.Partitions())))
+	for i := range d.st.Partitions() {
+		p := model.Partition((first + i) % len(d.st.Partitions()))
 		if !t.scope.Has(p) {
 			continue
 		}
@@ -61,19 +62,19 @@ func (d *sharedDelivery) findProbes(h host.Group, t *terms) (found probeCandidat
 		if !t.admits.Untried {
 			continue
 		}
-		part, untried := &d.st.partitions[p], d.untried(h, p, t)
+		part, untried := d.st.Partition(p), d.untried(h, p, t)
 		if t.windowRoom(part) > 0 {
 			end := call.Range{Partition: p, From: d.knownEnd(p), Attempt: 1}
-			if d.st.keyed { // keys are recorded without a gap
-				end.From = part.edge()
+			if d.st.Keyed() { // keys are recorded without a gap
+				end.From = part.Edge()
 			}
 			found.ends = append(found.ends, offered{Range: end})
 		}
 		if len(untried) == 0 {
 			continue
 		}
-		newest, sampled := untried[len(untried)-1].to-1, sample(untried, untriedProbes)
-		isNewest := part.failedAt(newest) == len(part.failed)
+		newest, sampled := untried[len(untried)-1].To-1, sample(untried, untriedProbes)
+		isNewest := part.FailedAt(newest) == len(part.Failed())
 		if isNewest {
 			found.newest = append(found.newest, single(p, newest))
 		}
@@ -85,9 +86,9 @@ func (d *sharedDelivery) findProbes(h host.Group, t *terms) (found probeCandidat
 }
 
 // sample returns the nth sample of a set. Multiples of the golden ratio spread evenly, however many there are.
-func sample(set intervals, n uint64) model.Offset {
+func sample(set state.Intervals, n uint64) model.Offset {
 	_, fraction := math.Modf(float64(n) * math.Phi)
-	return set.atFraction(fraction)
+	return set.AtFraction(fraction)
 }
 
 func single(p model.Partition, o model.Offset) offered {
@@ -95,43 +96,43 @@ func single(p model.Partition, o model.Offset) offered {
 }
 
 // untried returns the known messages of a partition that have never failed, and that any member could take.
-func (d *sharedDelivery) untried(h host.Group, p model.Partition, t *terms) intervals {
+func (d *sharedDelivery) untried(h host.Group, p model.Partition, t *terms) state.Intervals {
 	part, withoutRetries := d.noted(p), t.withoutRetries()
 	pb := &d.backlog(h, &withoutRetries).partitions[p]
-	if d.st.keyed {
+	if d.st.Keyed() {
 		return pb.heads
 	}
-	if t.windowRoom(part.partition) == 0 {
+	if t.windowRoom(part.Partition) == 0 {
 		return nil
 	}
 	shut := pb.unavailable(part, 0, h.Now(), &withoutRetries)
-	shut.addAll(part.acked, 0)
-	return shut.holes(part.cursor, d.knownEnd(p))
+	shut.AddAll(part.Acked(), 0)
+	return shut.Holes(part.Cursor(), d.knownEnd(p))
 }
 
 // retriable returns the failed messages of a partition that any member could take.
-func (d *sharedDelivery) retriable(h host.Group, p model.Partition, t *terms) (ready intervals) {
+func (d *sharedDelivery) retriable(h host.Group, p model.Partition, t *terms) (ready state.Intervals) {
 	if !t.admits.Failed {
 		return nil
 	}
 	part, heads := d.noted(p), d.backlog(h, t).partitions[p].heads
-	for i := range part.failed {
-		o := part.failed[i].offset
-		awaitsKey := d.st.keyed && !heads.has(o)
-		if !awaitsKey && !part.leases.IsLeased(o) && !part.withheld(o, h.Now(), t) {
-			ready.push(o)
+	for i := range part.Failed() {
+		o := part.Failed()[i].Offset()
+		awaitsKey := d.st.Keyed() && !heads.Has(o)
+		if !awaitsKey && !part.Leases().IsLeased(o) && !part.withheld(o, h.Now(), t) {
+			ready.Push(o)
 		}
 	}
 	return ready
 }
 
 // unprobed returns those failed messages that have not been a probe in this round.
-func (d *sharedDelivery) unprobed(p model.Partition, failed intervals) (out intervals) {
+func (d *sharedDelivery) unprobed(p model.Partition, failed state.Intervals) (out state.Intervals) {
 	notes, round := d.noted(p).notes, d.ls.gate.Round()
 	for _, x := range failed {
-		for o := x.from; o < x.to; o++ {
+		for o := x.From; o < x.To; o++ {
 			if notes.find(o).probedIn != round {
-				out.push(o)
+				out.Push(o)
 			}
 		}
 	}
@@ -140,7 +141,7 @@ func (d *sharedDelivery) unprobed(p model.Partition, failed intervals) (out inte
 
 // hasUntried implements delivery.
 func (d *sharedDelivery) hasUntried(h host.Group) bool {
-	all := d.m.terms(h, d.st.id)
+	all := d.m.terms(h, d.st.ID())
 	t := all.withoutRetries()
 	return d.supply(d.backlog(h, &t), &t).known > 0
 }
@@ -149,16 +150,16 @@ func (d *sharedDelivery) hasUntried(h host.Group) bool {
 func (*orderedDelivery) hasUntried(host.Group) bool { return false }
 
 // chooseProbe reduces a pull to its first candidate that is still allowed.
-func (l *leasePlan) chooseProbe(p *leasePull) {
+func (l *leasePlan) chooseProbe(p *state.LeasePull) {
 	l.scanKeys(p)
-	i := slices.IndexFunc(p.spans, func(span leaseSpan) bool {
-		part := l.noted(span.partition)
-		isAllowed := l.terms.admits.Untried || part.failure(span.from) != nil
-		return span.to == span.from+1 && isAllowed && l.eligible(part, span.from)
+	i := slices.IndexFunc(p.Spans, func(span state.LeaseSpan) bool {
+		part := l.noted(span.Partition)
+		isAllowed := l.terms.admits.Untried || part.Failure(span.From) != nil
+		return span.To == span.From+1 && isAllowed && l.eligible(part, span.From)
 	})
 	if i < 0 {
-		p.spans = nil
+		p.Spans = nil
 		return
 	}
-	p.spans = p.spans[i : i+1]
+	p.Spans = p.Spans[i : i+1]
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
@@ -200,8 +201,8 @@ func benchWithDeadLetterTopic(t *testing.T, partitions int, s model.Subscription
 
 func TestFailuresLeaveRoomInTheWindowForProbes(t *testing.T) {
 	s := sharedWithBreaker(0)
-	s.MaxInFlightMember = maxFailed
-	b, log := controlBench(t, 1, s), testLog{end: 2 * maxFailed}
+	s.MaxInFlightMember = state.MaxFailed
+	b, log := controlBench(t, 1, s), testLog{end: 2 * state.MaxFailed}
 	b.giveBack("a", b.draw("a", 0, trippingWindow, log.end), 0, offsets(0, trippingWindow)...)
 	if got := gave(b.pullFrom(log, "a", 100)); len(got) != 0 {
 		t.Fatalf("given %v", got)

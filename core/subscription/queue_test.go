@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // queuePulls starts one waiting pull for each of n members.
@@ -66,7 +67,7 @@ func TestQueuedPullsDoNotAllReadWhenTheirWaitEnds(t *testing.T) {
 
 func TestPullsWaitWhileTheWindowIsFull(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
-	d := b.draw("a", 0, maxFailed, 2*maxFailed)
+	d := b.draw("a", 0, state.MaxFailed, 2*state.MaxFailed)
 	refs := b.queuePulls(3, 10)
 	b.wantAdmitted(refs, 0)
 	b.ackEach("a", d.Generation, 0)
@@ -103,9 +104,9 @@ func TestCrashExhaustsOnlyThePoisonMessage(t *testing.T) {
 				b := configured(t, 1, settings)
 				crashes := b.crashOn(tc.poison, tc.pulls)
 				var exhausted []model.Offset
-				for _, f := range b.machine().state.subscriptions[b.nextID].partitions[0].failed {
-					if f.attempts >= 3 {
-						exhausted = append(exhausted, f.offset)
+				for _, f := range b.machine().state.Subscription(b.nextID).Partition(0).Failed() {
+					if f.Attempts() >= 3 {
+						exhausted = append(exhausted, f.Offset())
 					}
 				}
 				if !slices.Equal(exhausted, []model.Offset{tc.poison}) || crashes > 5 {
@@ -161,7 +162,7 @@ func TestDescribeNamesTheLimit(t *testing.T) {
 		}{
 			"max_in_flight":            {settings: model.SubscriptionSettings{MaxInFlight: 3}},
 			"max_in_flight_per_member": {settings: model.SubscriptionSettings{MaxInFlightMember: 3}},
-			"partition_window":         {settings: model.SubscriptionSettings{MaxInFlightMember: 2 * maxFailed}},
+			"partition_window":         {settings: model.SubscriptionSettings{MaxInFlightMember: 2 * state.MaxFailed}},
 			"acked_ranges":             {prepare: func(b *bench) { b.machine().config.MaxAhead = 2; ackOdd(b) }},
 			"coordinator_state":        {prepare: func(b *bench) { b.machine().config.StateBytes = 1; ackOdd(b) }},
 			"isolation": {model.SubscriptionSettings{MaxAttempts: 2, DeadLetterTopic: "dead"},
@@ -181,7 +182,7 @@ func TestDescribeNamesTheLimit(t *testing.T) {
 			if b.Advance(time.Second); tc.prepare != nil {
 				tc.prepare(b)
 			}
-			b.draw("a", 0, maxFailed, maxFailed)
+			b.draw("a", 0, state.MaxFailed, state.MaxFailed)
 			if refusesAcks := name == "acked_ranges" || name == "coordinator_state"; refusesAcks {
 				check("limit " + name) // although deliveries go on
 			} else {

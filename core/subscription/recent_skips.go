@@ -8,12 +8,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // recentSkips are the messages that an operator has skipped, for the members whose handlers may still run.
 // A failover forgets them.
 type recentSkips struct {
-	messages []place
+	messages []state.Place
 	revoked  []revokedLease
 	latest   model.Mono
 }
@@ -25,8 +26,8 @@ type revokedLease struct {
 	lease.Lease
 }
 
-func (r *revokedLease) isNamedBy(item returned) bool {
-	return r.partition == item.partition && r.Delivery == item.delivery && r.From <= item.offset && item.offset < r.To
+func (r *revokedLease) isNamedBy(item state.Returned) bool {
+	return r.partition == item.Partition && r.Delivery == item.Delivery && r.From <= item.Offset && item.Offset < r.To
 }
 
 const (
@@ -34,7 +35,7 @@ const (
 	maxRevokedLeases = 10_000
 )
 
-func (r *recentSkips) add(now model.Mono, messages []place, revoked []revokedLease) {
+func (r *recentSkips) add(now model.Mono, messages []state.Place, revoked []revokedLease) {
 	r.messages = append(r.messages, messages...)
 	r.messages = r.messages[max(0, len(r.messages)-maxRecentSkips):]
 	r.revoked = append(r.revoked, revoked...)
@@ -43,20 +44,20 @@ func (r *recentSkips) add(now model.Mono, messages []place, revoked []revokedLea
 }
 
 // leasesRevokedWith returns the leases that end when some messages of a partition are skipped.
-func (s *subscription) leasesRevokedWith(skipped []place) (revoked []revokedLease) {
-	if !s.keyed || len(skipped) == 0 {
+func leasesRevokedWith(s *state.Subscription, skipped []state.Place) (revoked []revokedLease) {
+	if !s.Keyed() || len(skipped) == 0 {
 		return nil
 	}
-	p := skipped[0].partition
-	leases := &s.partitions[p].leases
+	p := skipped[0].Partition
+	leases := s.Partition(p).Leases()
 	firstOfKey := map[lease.Key]model.Offset{}
 	for _, at := range slices.Backward(skipped) {
-		l := leases.Find(at.offset)
+		l := leases.Find(at.Offset)
 		if l.State.HasLease() && l.Key != lease.NoKey && !l.Policy.OutlivesSession {
-			firstOfKey[l.Key] = at.offset
+			firstOfKey[l.Key] = at.Offset
 		}
 	}
-	for l := range leases.Leases() {
+	for l := range leases.All() {
 		first, isSkipped := firstOfKey[l.Key]
 		if isSkipped && l.To > first && len(revoked) < maxRevokedLeases {
 			l.From = max(l.From, first)
@@ -73,16 +74,16 @@ func (r *recentSkips) list(now model.Mono, session time.Duration) (list []call.P
 		r.revoked = nil
 	}
 	for i := range r.messages {
-		list = append(list, call.PartitionOffset{Partition: r.messages[i].partition, Offset: r.messages[i].offset})
+		list = append(list, call.PartitionOffset{Partition: r.messages[i].Partition, Offset: r.messages[i].Offset})
 	}
 	return list
 }
 
 // returnAfterSkipped precedes a nack with key order. Its member has dropped the later messages of each key, but the
 // nack of a revoked lease has no effect, so those that it has received since would wait for their ack deadline.
-func (d *sharedDelivery) returnAfterSkipped(h host.Group, nacked []returned) {
+func (d *sharedDelivery) returnAfterSkipped(h host.Group, nacked []state.Returned) {
 	skips := &d.ls.skips
-	c := &returnCommand{id: d.st.id, limit: maxFailed}
+	c := &state.ReturnCommand{ID: d.st.ID(), Limit: state.MaxFailed}
 	for _, item := range nacked {
 		i := slices.IndexFunc(skips.revoked, func(r revokedLease) bool { return r.isNamedBy(item) })
 		if i < 0 {
@@ -94,18 +95,20 @@ func (d *sharedDelivery) returnAfterSkipped(h host.Group, nacked []returned) {
 		skips.revoked = slices.DeleteFunc(skips.revoked, func(r revokedLease) bool {
 			return r.partition == old.partition && isOfOldKey(r.Lease)
 		})
-		leases := &d.st.partitions[old.partition].leases
-		if leases.IsLeased(item.offset) {
+		leases := d.st.Partition(old.partition).Leases()
+		if leases.IsLeased(item.Offset) {
 			continue // if that is to the same member, it keeps the later messages of the new delivery
 		}
-		for l := range leases.Leases() {
-			if isOfOldKey(l) && l.From > item.offset {
-				c.items = append(c.items, returned{old.partition, d.st.generation, l.From, l.Delivery})
+		for l := range leases.All() {
+			if isOfOldKey(l) && l.From > item.Offset {
+				c.Items = append(c.Items, state.Returned{
+					Partition: old.partition, Generation: d.st.Generation(), Offset: l.From, Delivery: l.Delivery,
+				})
 				break // the key's later leases end with it
 			}
 		}
 	}
-	if len(c.items) > 0 {
+	if len(c.Items) > 0 {
 		d.m.propose(h, c) // if raft drops it, the leases expire
 	}
 }

@@ -2,12 +2,15 @@ package subscription
 
 import (
 	"testing"
+
+	"github.com/tapedeck/tapedeck/core/subscription/state"
+	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // applyOldEntry commits a command as a leader of an earlier release has written it.
-func (b *bench) applyOldEntry(c command) {
+func (b *bench) applyOldEntry(c state.Command) {
 	b.Helper()
-	if !b.Propose(encode(&entry{command: c})) {
+	if !b.Propose(wire.Encode(&state.Entry{Command: c})) {
 		b.Fatal("the entry was dropped")
 	}
 	b.Settle()
@@ -20,8 +23,9 @@ func TestAnAckFromBeforeVersion4IsRefusedWhole(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	// 0 is at the cursor and 7 extends a range. 10 needs a third range.
-	item := ackItem{ahead: intervals{{0, 1}, {7, 8}, {10, 11}}}
-	b.applyOldEntry(&ackCommand{limit: 2, acks: []ack{{b.nextID, "a", d.Generation, []ackItem{item}}}})
+	item := state.AckItem{Ahead: state.Intervals{{From: 0, To: 1}, {From: 7, To: 8}, {From: 10, To: 11}}}
+	ack := state.Ack{ID: b.nextID, Member: "a", Generation: d.Generation, Items: []state.AckItem{item}}
+	b.applyOldEntry(&state.AckCommand{Limit: 2, Acks: []state.Ack{ack}})
 	if got := b.view().Partitions[0]; got.Cursor != 0 || got.Acked != 2 {
 		t.Fatalf("the partition is %+v; want cursor 0 and 2 acks", got)
 	}
@@ -30,8 +34,8 @@ func TestAnAckFromBeforeVersion4IsRefusedWhole(t *testing.T) {
 func TestAFailureFromBeforeVersion3BecomesADeadLetterWithoutACause(t *testing.T) {
 	c := newCemetery(t, 1)
 	c.pull("a", 0, 1)
-	part := &c.machine().state.subscriptions[c.nextID].partitions[0]
-	c.applyOldEntry(&lapseCommand{id: c.nextID, lapses: []lapse{part.lapse(0, 0)}})
+	part := c.machine().state.Subscription(c.nextID).Partition(0)
+	c.applyOldEntry(&state.LapseCommand{ID: c.nextID, Lapses: []state.Lapse{lapseOf(part, 0, 0)}})
 	c.failover()
 	c.serve()
 	c.wantLetters(1)

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // Deliveries report how far the logs reach. While enough messages are
@@ -39,7 +40,7 @@ func (d *sharedDelivery) queuesBehindRanges(w *wait, now model.Mono) bool {
 
 // knownEnd returns an offset that a partition's log has reached.
 func (d *sharedDelivery) knownEnd(p model.Partition) model.Offset {
-	return max(d.at(p).read.end, d.st.partitions[p].edge())
+	return max(d.at(p).read.end, d.st.Partition(p).Edge())
 }
 
 // mayReserve reports whether a pull qualifies for ranges, and enough unreserved messages are known.
@@ -62,10 +63,10 @@ func (d *sharedDelivery) reserveRanges(h host.Group, req *call.Grant, order turn
 	if !d.mayReserve(h, req, want, b, t) {
 		return nil
 	}
-	reserved := make([]intervals, len(d.st.partitions))
+	reserved := make([]state.Intervals, len(d.st.Partitions()))
 	for _, r := range d.reservations {
 		for _, o := range r.ranges {
-			reserved[o.Partition].add(interval{o.From, o.To})
+			reserved[o.Partition].Add(state.Interval{From: o.From, To: o.To})
 		}
 	}
 	ranges := slices.DeleteFunc(d.offer(h, session, order, reserved, t), func(o offered) bool {
@@ -73,8 +74,8 @@ func (d *sharedDelivery) reserveRanges(h host.Group, req *call.Grant, order turn
 	})
 	missing := want
 	for i := range ranges {
-		o, part := &ranges[i], &d.st.partitions[ranges[i].Partition]
-		if reserved[o.Partition].within(part.edge(), noEnd)+missing > t.windowRoom(part) {
+		o, part := &ranges[i], d.st.Partition(ranges[i].Partition)
+		if reserved[o.Partition].Within(part.Edge(), state.NoEnd)+missing > t.windowRoom(part) {
 			return nil
 		}
 		o.limit(missing)

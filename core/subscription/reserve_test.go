@@ -35,9 +35,9 @@ func TestLeasedRangeIsSplitOnlyWhereItsMessagesDiffer(t *testing.T) {
 	b := sharedBench(t, 1, model.SubscriptionSettings{})
 	wantRuns := func(runs int, messages uint64) {
 		t.Helper()
-		p := &b.machine().state.subscriptions[b.nextID].partitions[0]
-		if got := len(slices.Collect(p.leases.Leases())); got != runs || p.leased() != messages {
-			t.Fatalf("%d runs hold %d messages; want %d and %d", got, p.leased(), runs, messages)
+		p := b.machine().state.Subscription(b.nextID).Partition(0)
+		if got := len(slices.Collect(p.Leases().All())); got != runs || p.Leased() != messages {
+			t.Fatalf("%d runs hold %d messages; want %d and %d", got, p.Leased(), runs, messages)
 		}
 		saved, restored := b.machine().Snapshot(), New(b.config)
 		if err := restored.Restore(saved); err != nil || !bytes.Equal(restored.Snapshot(), saved) {

@@ -46,7 +46,7 @@ func (c *competing) yieldsToSuspect(req *call.Grant, b *backlog, mb memberBacklo
 	}
 	hasSuspect := false
 	for at, level := range b.isolated { // order: any will do
-		if level == suspect && req.Scope.Has(at.partition) {
+		if level == suspect && req.Scope.Has(at.Partition) {
 			hasSuspect = true
 			break
 		}
@@ -77,7 +77,7 @@ func (d *sharedDelivery) waitLimit(req *call.Grant, session uint64, b *backlog, 
 	if holdsMessages := b.member(session).leased > 0; holdsMessages {
 		return limit
 	}
-	for i := range d.st.partitions {
+	for i := range d.st.Partitions() {
 		if p := model.Partition(i); !req.Scope.Has(p) && d.known(b, p, t) > 0 {
 			return limit
 		}

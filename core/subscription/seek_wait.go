@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A seek ends all leases, but not the handlers that are running. With key order, deliveries therefore wait until every
@@ -31,7 +32,7 @@ type seekWait struct {
 	holders map[uint64]seekHolder
 	// reportBy is the deadline of a member that reports.
 	reportBy model.Mono
-	buffered map[deliveredMessage]bool // that are not settled yet
+	buffered map[state.DeliveredMessage]bool // that are not settled yet
 }
 
 // bufferingConsumers is their key in seekWait.holders. Sessions count from 1.
@@ -44,20 +45,14 @@ type seekHolder struct {
 
 func (s seekHolder) isAwaited(now model.Mono) bool { return !s.isSettled && now < s.deadline }
 
-// deliveredMessage names one delivery of a message.
-type deliveredMessage struct {
-	place
-	delivery uint64
-}
-
 // seeked starts the wait for the latest seek, if the subscription has had one.
-func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *terms) {
+func (d *sharedDelivery) seeked(h host.Group, buffered []state.DeliveredMessage, t *terms) {
 	var generation model.Generation
-	for p := range d.st.partitions {
-		generation = max(generation, d.st.partitions[p].fence)
+	for p := range d.st.Partitions() {
+		generation = max(generation, d.st.Partitions()[p].Fence())
 	}
-	isNewSeek := generation > max(model.FirstGeneration(d.st.id), d.seekWait.generation)
-	if !d.st.keyed || d.m.lastSeek.state == noSeek || !isNewSeek {
+	isNewSeek := generation > max(model.FirstGeneration(d.st.ID()), d.seekWait.generation)
+	if !d.st.Keyed() || d.m.lastSeek.state == noSeek || !isNewSeek {
 		return
 	}
 	earlier := d.seekWait
@@ -65,11 +60,11 @@ func (d *sharedDelivery) seeked(h host.Group, buffered []deliveredMessage, t *te
 		generation: generation,
 		holders:    map[uint64]seekHolder{},
 		reportBy:   d.m.lastSeek.before.Add(t.ack),
-		buffered:   map[deliveredMessage]bool{},
+		buffered:   map[state.DeliveredMessage]bool{},
 	}
 	w := &d.seekWait
-	for _, mb := range d.st.members {
-		w.holders[mb.joined] = seekHolder{deadline: d.seekDeadline(d.ls.sessions[mb.id], t)}
+	for _, mb := range d.st.Members() {
+		w.holders[mb.Joined()] = seekHolder{deadline: d.seekDeadline(d.ls.sessions[mb.ID()], t)}
 	}
 	// The messages from before an earlier seek are no longer in the table, but may still be buffered.
 	if holder := earlier.holders[bufferingConsumers]; holder.isAwaited(h.Now()) {
@@ -110,10 +105,11 @@ func (d *sharedDelivery) settleBuffered(h host.Group, offsets []call.PartitionOf
 		return
 	}
 	for i, o := range offsets[:min(len(offsets), len(deliveries))] {
-		delete(w.buffered, deliveredMessage{place{o.Partition, o.Offset}, deliveries[i]})
+		at := state.Place{Partition: o.Partition, Offset: o.Offset}
+		delete(w.buffered, state.DeliveredMessage{Place: at, Delivery: deliveries[i]})
 	}
 	if len(w.buffered) < before {
-		t := d.m.terms(h, d.st.id)
+		t := d.m.terms(h, d.st.ID())
 		w.renewBuffered(h.Now(), &t)
 	}
 }
@@ -126,9 +122,9 @@ func (d *sharedDelivery) report(_ host.Group, req *call.ReportMember, _ *terms) 
 		// The deadline is set again, because this report may be the member's first.
 		w.holders[session] = seekHolder{deadline: w.reportBy, isSettled: hasFinished}
 	}
-	first := model.FirstGeneration(d.st.id) // no message was delivered below it
-	for p := range d.st.partitions {
-		if fence := d.st.partitions[p].fence; fence > max(req.Report.Generation, first) {
+	first := model.FirstGeneration(d.st.ID()) // no message was delivered below it
+	for p := range d.st.Partitions() {
+		if fence := d.st.Partitions()[p].Fence(); fence > max(req.Report.Generation, first) {
 			seeked = append(seeked, call.AssignedPartition{Partition: model.Partition(p), Fence: fence})
 		}
 	}
@@ -138,9 +134,9 @@ func (d *sharedDelivery) report(_ host.Group, req *call.ReportMember, _ *terms) 
 func (d *sharedDelivery) awaitsMembers() bool { return d.seekWait.generation != 0 }
 
 // forgetSessions stops waiting for the members that have left or died.
-func (w *seekWait) forgetSessions(st *subscription) {
+func (w *seekWait) forgetSessions(st *state.Subscription) {
 	maps.DeleteFunc(w.holders, func(session uint64, _ seekHolder) bool {
-		return session != bufferingConsumers && st.session(session) == nil
+		return session != bufferingConsumers && st.Session(session) == nil
 	})
 }
 
@@ -181,10 +177,10 @@ const (
 )
 
 // observe precedes an entry or a leadership. c may be nil.
-func (s *lastSeek) observe(h group.Host, c command) {
+func (s *lastSeek) observe(h group.Host, c state.Command) {
 	movesCursors := false
 	switch c.(type) {
-	case *seekCommand, *importCommand, *restoreCommand:
+	case *state.SeekCommand, *state.ImportCommand, *state.RestoreCommand:
 		movesCursors = true
 	}
 	if movesCursors || s.state == seekInSnapshot {

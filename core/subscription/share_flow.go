@@ -9,6 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/shareflow"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file applies package shareflow to the pulls of share consumers.
@@ -16,9 +17,6 @@ import (
 func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil
 }
-
-// isShareConsumer is false for a nil member.
-func (mb *member) isShareConsumer() bool { return mb != nil && mb.consumer == call.ConsumerShare }
 
 func (mb memberBacklog) held() shareflow.Held {
 	return shareflow.Held{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
@@ -58,80 +56,72 @@ func prefetchWaitLimit(busyFor time.Duration) time.Duration {
 
 // refusesLease reports whether a share consumer has become busy since a pull's grant, and then responds to the pull.
 // entry has the pulls that precede it in the next lease entry.
-func (d *sharedDelivery) refusesLease(h host.Group, w *wait, mb *member, entry []leasePull) bool {
+func (d *sharedDelivery) refusesLease(h host.Group, w *wait, mb *state.Member, entry []state.LeasePull) bool {
 	req := w.req.(*call.Deliver)
 	if !isSharePull(req.Consumer, req.Scope) || len(req.Ranges) == 0 {
 		return false
 	}
-	isRepeated := len(d.st.given(mb.joined, mb.deliveryOf(req.Token))) > 0
+	isRepeated := len(d.st.Given(mb.Joined(), mb.DeliveryOf(req.Token))) > 0
 	var proposed uint64
 	for i := range entry {
-		if p := &entry[i]; p.id == d.st.id && p.session == mb.joined {
-			proposed += p.maxMessages()
-			isRepeated = isRepeated || (req.Token != 0 && p.token == req.Token)
+		if p := &entry[i]; p.ID == d.st.ID() && p.Session == mb.Joined() {
+			proposed += p.MaxMessages()
+			isRepeated = isRepeated || (req.Token != 0 && p.Token == req.Token)
 		}
 	}
 	if isRepeated {
 		// The member is busy with the first try, whose response was lost. Only this one can hand it those messages.
 		return false
 	}
-	t := d.m.terms(h, d.st.id)
-	if d.worker(mb.id).flow.Admit(h.Now(), req.Scope, d.backlog(h, &t).member(mb.joined).held(), proposed) {
+	t := d.m.terms(h, d.st.ID())
+	if d.worker(mb.ID()).flow.Admit(h.Now(), req.Scope, d.backlog(h, &t).member(mb.Joined()).held(), proposed) {
 		return false
 	}
-	d.m.finish(h, w, &call.Delivered{Generation: d.st.generation}, nil)
-	d.release(mb.joined, req.Scope)
-	d.m.wake(h, d.st.id) // other members may have queued behind its reservation
+	d.m.finish(h, w, &call.Delivered{Generation: d.st.Generation()}, nil)
+	d.release(mb.Joined(), req.Scope)
+	d.m.wake(h, d.st.ID()) // other members may have queued behind its reservation
 	return true
 }
 
-// maxMessages returns how many messages a pull can get.
-func (p *leasePull) maxMessages() (n uint64) {
-	for i := range p.spans {
-		n += uint64(p.spans[i].to - p.spans[i].from)
-	}
-	return min(n, p.messages)
-}
-
 // keepFewPartitions trims a share consumer's pull to its first partitions.
-func (d *sharedDelivery) keepFewPartitions(p *leasePull, c *competing, plan *leasePlan) {
-	if p.consumer != call.ConsumerShare || len(p.spans) <= 1 || c.flow.HasCredit(p.maxMessages()) {
+func (d *sharedDelivery) keepFewPartitions(p *state.LeasePull, c *competing, plan *leasePlan) {
+	if p.Consumer != call.ConsumerShare || len(p.Spans) <= 1 || c.flow.HasCredit(p.MaxMessages()) {
 		return
 	}
 	waiting := 0
-	for i := range d.st.partitions {
+	for i := range d.st.Partitions() {
 		if d.known(plan.backlog, model.Partition(i), &plan.terms) > 0 {
 			waiting++
 		}
 	}
-	limit := c.flow.MaxPartitions(waiting, len(d.st.members))
+	limit := c.flow.MaxPartitions(waiting, len(d.st.Members()))
 	kept := map[model.Partition]bool{}
-	p.spans = slices.DeleteFunc(p.spans, func(s leaseSpan) bool {
+	p.Spans = slices.DeleteFunc(p.Spans, func(s state.LeaseSpan) bool {
 		if len(kept) < limit {
-			kept[s.partition] = true
+			kept[s.Partition] = true
 		}
-		return !kept[s.partition]
+		return !kept[s.Partition]
 	})
 }
 
 // keepFewKeys limits a share consumer's pull to its share of the keys that it has read. It settles a whole poll before
 // it asks again, so it would otherwise take every key, and leave the other members idle.
-func (d *sharedDelivery) keepFewKeys(p *leasePull, c *competing) {
-	if p.consumer != call.ConsumerShare || !d.st.keyed {
+func (d *sharedDelivery) keepFewKeys(p *state.LeasePull, c *competing) {
+	if p.Consumer != call.ConsumerShare || !d.st.Keyed() {
 		return
 	}
 	var deliverable uint64 // at a time
 	seen := map[partitionKey]bool{}
-	for _, span := range p.spans {
-		for _, key := range span.keys {
-			if id := (partitionKey{span.partition, key}); key == lease.NoKey || !seen[id] {
+	for _, span := range p.Spans {
+		for _, key := range span.Keys {
+			if id := (partitionKey{span.Partition, key}); key == lease.NoKey || !seen[id] {
 				seen[id] = true
 				deliverable++
 			}
 		}
 	}
 	if !c.flow.HasCredit(deliverable) {
-		members := uint64(len(d.st.members))
-		p.messages = min(p.messages, (deliverable+members-1)/members)
+		members := uint64(len(d.st.Members()))
+		p.Messages = min(p.Messages, (deliverable+members-1)/members)
 	}
 }

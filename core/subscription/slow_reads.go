@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // A pull whose reads outlast its member's session returns no messages and no error, and the next one may
@@ -23,8 +24,8 @@ type slowRead struct {
 }
 
 // observeReads takes every delivery.
-func (ls *leadSubscription) observeReads(h host.Group, st *subscription, req *call.Deliver) {
-	sessionEnded := st.member(req.Member) == nil || ls.leavingNow(req.Member)
+func (ls *leadSubscription) observeReads(h host.Group, st *state.Subscription, req *call.Deliver) {
+	sessionEnded := st.Member(req.Member) == nil || ls.leavingNow(req.Member)
 	for _, r := range req.Ranges {
 		switch {
 		case !sessionEnded:
@@ -33,15 +34,15 @@ func (ls *leadSubscription) observeReads(h host.Group, st *subscription, req *ca
 			if ls.slowReads == nil {
 				ls.slowReads = map[model.Partition]slowRead{}
 			}
-			ls.slowReads[r.Partition] = slowRead{took: req.ReadTime, at: h.Now(), cursor: st.partitions[r.Partition].cursor}
+			ls.slowReads[r.Partition] = slowRead{took: req.ReadTime, at: h.Now(), cursor: st.Partition(r.Partition).Cursor()}
 		}
 	}
 }
 
 // describeSlowRead returns "" unless slow reads hold up a partition.
-func (ls *leadSubscription) describeSlowRead(h host.Group, st *subscription, p model.Partition) string {
+func (ls *leadSubscription) describeSlowRead(h host.Group, st *state.Subscription, p model.Partition) string {
 	read, ok := ls.slowReads[p]
-	if !ok || read.cursor != st.partitions[p].cursor || h.Now().Sub(read.at) > read.took+slowReadShownFor {
+	if !ok || read.cursor != st.Partition(p).Cursor() || h.Now().Sub(read.at) > read.took+slowReadShownFor {
 		return ""
 	}
 	return fmt.Sprintf("a pull delivered nothing, because reading took %v and the member's session ended first; "+

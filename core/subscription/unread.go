@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
 // This file has the leader's rules for the messages that a Pub/Sub stream has sent and its client has not read. They
@@ -28,12 +29,12 @@ type streamClient struct {
 	stream uint64 // see call.Buffered
 }
 
-func newStreamClient(mb *member) *streamClient {
-	return &streamClient{Tracker: receipt.Resume(mb.extendsOnReceipt)}
+func newStreamClient(mb *state.Member) *streamClient {
+	return &streamClient{Tracker: receipt.Resume(mb.ExtendsOnReceipt())}
 }
 
 // noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
-func (c *competing) noteStream(req *call.Deliver, mb *member) *streamClient {
+func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *streamClient {
 	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, req.Buffered)
 	if consumer != call.ConsumerPubSubStream {
 		return nil
@@ -66,7 +67,7 @@ func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false
 	}
-	isExactlyOnce := d.st.exactlyOnce.on || d.ls.settings.ExactlyOnce == model.On
+	isExactlyOnce := d.st.ExactlyOnce().On || d.ls.settings.ExactlyOnce == model.On
 	return !isExactlyOnce
 }
 
@@ -88,9 +89,9 @@ func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (h
 	wasShort := d.hasShortLeases(c.client)
 	c.client.Extended(h.Now(), delivery)
 	if !wasShort && d.hasShortLeases(c.client) {
-		for p := range d.st.partitions {
+		for p := range d.st.Partitions() {
 			part := d.noted(model.Partition(p))
-			part.notes.timers.Shorten(&part.leases, session, h.Now().Add(receipt.ShortLease))
+			part.notes.timers.Shorten(part.Leases(), session, h.Now().Add(receipt.ShortLease))
 		}
 	}
 	return wasClosed
@@ -99,18 +100,18 @@ func (d *sharedDelivery) noteExtended(h host.Group, session, delivery uint64) (h
 // noteExtensions takes the deliveries that a client's request names.
 func (d *sharedDelivery) noteExtensions(h host.Group, req *call.ExtendLeases) {
 	// A stream uses its own name when it changes a deadline for its client, which then has shown nothing.
-	if d.st.member(req.Member) != nil || len(req.Deliveries) != len(req.Offsets) {
+	if d.st.Member(req.Member) != nil || len(req.Deliveries) != len(req.Offsets) {
 		return
 	}
 	hasOpened := false
 	var previous, latestEnded uint64
 	for i, o := range req.Offsets {
 		delivery := req.Deliveries[i]
-		if delivery == previous || d.st.inRange(o.Partition) != nil {
+		if delivery == previous || d.st.InRange(o.Partition) != nil {
 			continue
 		}
 		previous = delivery
-		held := d.st.partitions[o.Partition].leases.Find(o.Offset)
+		held := d.st.Partition(o.Partition).Leases().Find(o.Offset)
 		if held.State.HasLease() && held.Delivery == delivery {
 			hasOpened = d.noteExtended(h, held.Session, delivery) || hasOpened
 		} else {
@@ -118,19 +119,19 @@ func (d *sharedDelivery) noteExtensions(h host.Group, req *call.ExtendLeases) {
 		}
 	}
 	// Go's library sends its acks first. With quick handlers, all of its extensions name leases that have ended.
-	for i := 0; latestEnded != 0 && i < len(d.st.members); i++ {
-		session := d.st.members[i].joined
+	for i := 0; latestEnded != 0 && i < len(d.st.Members()); i++ {
+		session := d.st.Members()[i].Joined()
 		if c := d.workers[session]; c != nil && c.client != nil && c.client.LastRead() == latestEnded {
 			d.noteExtended(h, session, latestEnded)
 		}
 	}
 	if hasOpened {
-		d.m.wake(h, d.st.id)
+		d.m.wake(h, d.st.ID())
 	}
 }
 
 // serveExtendUnread implements call.ExtendUnread.
-func (m *Machine) serveExtendUnread(h host.Group, w *wait, st *subscription, req *call.ExtendUnreadLeases) {
+func (m *Machine) serveExtendUnread(h host.Group, w *wait, st *state.Subscription, req *call.ExtendUnreadLeases) {
 	err := checkExtension(req.Extension)
 	if len(req.Deliveries) > call.MaxUnreadDeliveries {
 		err = model.Invalid("deliveries", "has %d entries; at most %d are allowed", len(req.Deliveries),
@@ -140,7 +141,7 @@ func (m *Machine) serveExtendUnread(h host.Group, w *wait, st *subscription, req
 		m.finish(h, w, nil, err)
 		return
 	}
-	m.lead.subscription(st.id).renew(req.Member, h.Now())
+	m.lead.subscription(st.ID()).renew(req.Member, h.Now())
 	unextended := m.delivery(st).renewUnread(h, req)
 	// The caller forgets the other deliveries, so a leader that was replaced must not answer.
 	m.confirm(h, w, &call.UnreadExtended{Deliveries: unextended}, nil)
@@ -153,7 +154,7 @@ func (*orderedDelivery) renewUnread(host.Group, *call.ExtendUnreadLeases) []uint
 func (d *sharedDelivery) renewUnread(h host.Group, req *call.ExtendUnreadLeases) []uint64 {
 	renewal := lease.Renewal{Deliveries: setOf(req.Deliveries), Deadline: h.Now().Add(req.Extension),
 		MaxAge: assumedDeadline, LastRead: math.MaxUint64}
-	if mb := d.st.member(req.Member); mb != nil {
+	if mb := d.st.Member(req.Member); mb != nil {
 		c := d.worker(req.Member)
 		renewal.MaxAge = cmp.Or(c.pullLease, assumedDeadline)
 		var lastRead uint64
@@ -161,14 +162,14 @@ func (d *sharedDelivery) renewUnread(h host.Group, req *call.ExtendUnreadLeases)
 			lastRead = c.client.LastRead()
 			renewal.MaxAge = max(renewal.MaxAge, c.client.MaxUnreadTime())
 		}
-		if d.isWorking(mb.joined, req.Deliveries) {
+		if d.isWorking(mb.Joined(), req.Deliveries) {
 			renewal.LastRead = lastRead
 		}
 	}
 	unextended := map[uint64]bool{}
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		part := d.noted(model.Partition(p))
-		part.notes.timers.Renew(&part.leases, &renewal, unextended)
+		part.notes.timers.Renew(part.Leases(), &renewal, unextended)
 	}
 	return slices.Sorted(maps.Keys(unextended))
 }
@@ -180,7 +181,7 @@ func (d *sharedDelivery) isWorking(session uint64, named []uint64) bool {
 		return false
 	}
 	firstNamed := slices.Min(named)
-	for p := range d.st.partitions {
+	for p := range d.st.Partitions() {
 		for l := range d.noted(model.Partition(p)).timedLeases() {
 			wasRead := l.IsExtended || l.Delivery < firstNamed
 			if l.Session == session && l.State.Expires() && wasRead {

@@ -59,7 +59,7 @@ func (s *testStream) live(d time.Duration) {
 func (b *bench) wantLeased(want ...model.Offset) {
 	b.Helper()
 	var leased []model.Offset
-	for l := range b.machine().state.subscriptions[b.nextID].partitions[0].leases.Leases() {
+	for l := range b.machine().state.Subscription(b.nextID).Partition(0).Leases().All() {
 		for o := l.From; o < l.To; o++ {
 			leased = append(leased, o)
 		}

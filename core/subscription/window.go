@@ -1,19 +1,22 @@
 package subscription
 
-import "github.com/tapedeck/tapedeck/core/model"
+import (
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/subscription/state"
+)
 
 // A partition's window bounds the messages that it tracks: those with a lease or a failure, and with key order all that
 // a pull has seen. A lease entry states the window, so the leader can change these rules.
 
 // trippingWindow applies while failures mount. It leaves room for probes, which a full window would stop for good.
-const trippingWindow = maxFailed * 3 / 4
+const trippingWindow = state.MaxFailed * 3 / 4
 
-// tracked counts the messages in a partition's window.
-func (p *partition) tracked(keyed bool) int {
+// countTracked counts the messages in a partition's window.
+func countTracked(p *state.Partition, keyed bool) int {
 	if keyed { // the table has the failed ones too
-		return p.leases.Len()
+		return p.Leases().Len()
 	}
-	return p.leases.Len() + len(p.failed)
+	return p.Leases().Len() + len(p.Failed())
 }
 
 // window returns how many messages a partition may track for a pull.
@@ -25,37 +28,39 @@ func (t *terms) window() int {
 }
 
 // windowRoom returns the number of further messages that a partition may track for a pull.
-func (t *terms) windowRoom(p *partition) uint64 { return uint64(max(0, t.window()-p.tracked(t.keyed))) }
+func (t *terms) windowRoom(p *state.Partition) uint64 {
+	return uint64(max(0, t.window()-countTracked(p, t.keyed)))
+}
 
 // maxWindowRoom is windowRoom for a pull without a scope.
-func (t *terms) maxWindowRoom(p *partition) uint64 {
-	return uint64(max(0, t.maxWindow-p.tracked(t.keyed)))
+func (t *terms) maxWindowRoom(p *state.Partition) uint64 {
+	return uint64(max(0, t.maxWindow-countTracked(p, t.keyed)))
 }
 
 // keepWithinWindow enforces the window of a pull with key order, in place of Apply. That counts a failed message twice,
 // so half a window of bad messages would stop all other keys.
-func (l *leasePlan) keepWithinWindow(p *leasePull) {
+func (l *leasePlan) keepWithinWindow(p *state.LeasePull) {
 	used := map[model.Partition]int{}
-	for i := range p.spans {
-		span := &p.spans[i]
-		part := &l.st.partitions[span.partition]
-		from := min(max(span.from, part.edge()), span.to)
-		room := max(0, int(p.window)-part.tracked(true)-used[span.partition])
-		to := min(span.to, from+model.Offset(room))
-		used[span.partition] += int(to - from)
-		*span = span.slice(span.from, to)
+	for i := range p.Spans {
+		span := &p.Spans[i]
+		part := l.st.Partition(span.Partition)
+		from := min(max(span.From, part.Edge()), span.To)
+		room := max(0, int(p.Window)-countTracked(part, true)-used[span.Partition])
+		to := min(span.To, from+model.Offset(room))
+		used[span.Partition] += int(to - from)
+		*span = span.Slice(span.From, to)
 	}
-	p.window += maxFailed
+	p.Window += state.MaxFailed
 }
 
 // scanKeys has a pull record the keys of all its new messages, so that it can pass over some of them.
-func (l *leasePlan) scanKeys(p *leasePull) {
-	if !l.st.keyed {
+func (l *leasePlan) scanKeys(p *state.LeasePull) {
+	if !l.st.Keyed() {
 		return
 	}
-	for _, span := range p.spans {
-		if from := max(span.from, l.st.partitions[span.partition].edge()); from < span.to {
-			p.scans = append(p.scans, span.slice(from, span.to))
+	for _, span := range p.Spans {
+		if from := max(span.From, l.st.Partition(span.Partition).Edge()); from < span.To {
+			p.Scans = append(p.Scans, span.Slice(from, span.To))
 		}
 	}
 }

@@ -82,7 +82,7 @@ type Gate struct {
 }
 
 // Sync follows a change of the state.
-func (g *Gate) Sync(s *State, now model.Mono) {
+func (g *Gate) Sync(s State, now model.Mono) {
 	wasOpen := g.Probing()
 	switch {
 	case !s.Enabled:
@@ -215,7 +215,7 @@ func (g *Gate) Delivered(now model.Mono, messages uint64) {
 }
 
 // MayForce reports whether it is time to dead-letter a message that blocks all others.
-func (g *Gate) MayForce(s *State, now model.Mono) bool {
+func (g *Gate) MayForce(s State, now model.Mono) bool {
 	delay := min(firstForceDelay<<s.forced, maxForceDelay)
 	isLastResort := !g.succeeded && !g.probes.isSearching(now)
 	return s.Open && isLastResort && s.BudgetLeft() > 0 && now >= g.forceFrom.Add(delay)

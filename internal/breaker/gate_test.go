@@ -18,11 +18,11 @@ func TestTheBreakerAwaitsTheMessagesOfASearch(t *testing.T) {
 	s, g, now := &State{Enabled: true}, &Gate{}, model.Mono(time.Hour)
 	failUntilTripping(s)
 	s.Trip(1)
-	g.Sync(s, now)
+	g.Sync(*s, now)
 	s.Close()
-	g.Sync(s, now)
+	g.Sync(*s, now)
 	failUntilTripping(s)
-	g.Sync(s, now)
+	g.Sync(*s, now)
 
 	hasUntried, oldestLease := true, model.Never
 	b := Backlog{OldestLease: func() model.Mono { return oldestLease }, HasUntried: func() bool { return hasUntried }}
@@ -49,7 +49,7 @@ func TestAProbeInALongBufferDelaysNoOtherMember(t *testing.T) {
 	s, g, now := &State{Enabled: true}, &Gate{}, model.Mono(time.Hour)
 	failUntilTripping(s)
 	s.Trip(1)
-	g.Sync(s, now)
+	g.Sync(*s, now)
 	now = now.Add(2 * time.Second)
 	idle := g.ProbeSent(now, Probe{PartitionOffset: call.PartitionOffset{Offset: 10}}, 0)
 	g.EndProbes(func(Probe) bool { return true })

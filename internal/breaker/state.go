@@ -80,7 +80,7 @@ func (s *State) Succeed() {
 }
 
 // Tripping reports whether a closed breaker should open unless a success follows soon.
-func (s *State) Tripping() bool { return !s.Open && (len(s.streak) >= Threshold || s.refused) }
+func (s State) Tripping() bool { return !s.Open && (len(s.streak) >= Threshold || s.refused) }
 
 // Trip opens the breaker if it is still tripping.
 func (s *State) Trip(now model.Wall) {
@@ -104,7 +104,7 @@ func (s *State) Force() bool {
 }
 
 // BudgetLeft returns how many more messages may be dead-lettered before a success.
-func (s *State) BudgetLeft() uint32 { return Budget - s.spent }
+func (s State) BudgetLeft() uint32 { return Budget - s.spent }
 
 // Code implements wire.Coder.
 func (s *State) Code(c *wire.Codec) {

@@ -26,7 +26,7 @@ const (
 )
 
 // staleHolders begins a pass.
-func (t *Table) staleHolders() keyHolders {
+func (t *View) staleHolders() keyHolders {
 	holders := keyHolders{}
 	for i := range t.slots.items {
 		if s := &t.slots.items[i].value; s.state == Stale {
@@ -112,7 +112,7 @@ type Availability struct {
 }
 
 // Availability examines every message.
-func (t *Table) Availability(readinessOf func(model.Offset) Readiness) Availability {
+func (t *View) Availability(readinessOf func(model.Offset) Readiness) Availability {
 	a := Availability{Holders: map[uint64]bool{}, takers: make([]uint64, len(t.slots.items))}
 	holders := t.staleHolders()
 	for i := range t.slots.items {
@@ -144,7 +144,7 @@ func (t *Table) Availability(readinessOf func(model.Offset) Readiness) Availabil
 }
 
 // Unavailable yields the messages of the table that a session cannot take, in ascending order.
-func (a *Availability) Unavailable(t *Table, session uint64) iter.Seq[Range] {
+func (a *Availability) Unavailable(t *View, session uint64) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		for i := range t.slots.items {
 			canTake := a.takers != nil && (a.takers[i] == anySession || a.takers[i] == session)
@@ -156,7 +156,7 @@ func (a *Availability) Unavailable(t *Table, session uint64) iter.Seq[Range] {
 }
 
 // Keys yields the messages of a range that are in a table with key order and have a key.
-func (t *Table) Keys(messages Range) iter.Seq2[model.Offset, Key] {
+func (t *View) Keys(messages Range) iter.Seq2[model.Offset, Key] {
 	return func(yield func(model.Offset, Key) bool) {
 		for r := range t.slots.overlapping(messages) {
 			if r.value.key != NoKey && !yield(r.From, r.value.key) {
@@ -167,7 +167,7 @@ func (t *Table) Keys(messages Range) iter.Seq2[model.Offset, Key] {
 }
 
 // HasSuccessor reports whether a table with key order has a later message of a message's key.
-func (t *Table) HasSuccessor(o model.Offset) bool {
+func (t *View) HasSuccessor(o model.Offset) bool {
 	i, found := t.slots.find(o)
 	if !t.keyOrdered || !found {
 		return false

@@ -25,7 +25,7 @@ func describe(r *run[slot]) Lease {
 }
 
 // Find describes one message. If the table does not have it, the result is the zero value, whose state is Free.
-func (t *Table) Find(o model.Offset) Lease {
+func (t *View) Find(o model.Offset) Lease {
 	i, found := t.slots.find(o)
 	if !found {
 		return Lease{}
@@ -36,13 +36,13 @@ func (t *Table) Find(o model.Offset) Lease {
 }
 
 // IsLeased reports whether a message has a lease.
-func (t *Table) IsLeased(o model.Offset) bool {
+func (t *View) IsLeased(o model.Offset) bool {
 	i, found := t.slots.find(o)
 	return found && t.slots.items[i].value.state.HasLease()
 }
 
-// Leases yields the messages that have a lease, in ascending order.
-func (t *Table) Leases() iter.Seq[Lease] {
+// All yields the messages that have a lease, in ascending order.
+func (t *View) All() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {
 		for i := range t.slots.items {
 			if r := &t.slots.items[i]; r.value.state.HasLease() && !yield(describe(r)) {
@@ -53,7 +53,7 @@ func (t *Table) Leases() iter.Seq[Lease] {
 }
 
 // Next implements Set for the messages in the table. All messages of the result have the same state and lease.
-func (t *Table) Next(o model.Offset) Range {
+func (t *View) Next(o model.Offset) Range {
 	i, _ := t.slots.find(o)
 	if i == len(t.slots.items) {
 		return Range{}
@@ -62,10 +62,10 @@ func (t *Table) Next(o model.Offset) Range {
 }
 
 // Len returns the number of messages in the table.
-func (t *Table) Len() int { return int(t.slots.messages) }
+func (t *View) Len() int { return int(t.slots.messages) }
 
 // Count returns the number of leased messages, of one session and of all.
-func (t *Table) Count(session uint64) (own, all uint64) {
+func (t *View) Count(session uint64) (own, all uint64) {
 	for i := range t.slots.items {
 		r := &t.slots.items[i]
 		if !r.value.state.HasLease() {

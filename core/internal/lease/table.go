@@ -8,7 +8,10 @@ import (
 
 // Table has the leases of one partition. With key order it also has every other message that is not acked, up to the
 // last one that a pull has seen. The zero value is an empty table without key order.
-type Table struct {
+type Table struct{ View }
+
+// View has the methods of a Table that change nothing. Code outside Apply gets only the View.
+type View struct {
 	keyOrdered bool
 	slots      runs[slot] // with key order, each run is one message
 }
@@ -47,7 +50,7 @@ type Ended struct {
 }
 
 // NewTable returns an empty table.
-func NewTable(keyOrdered bool) Table { return Table{keyOrdered: keyOrdered} }
+func NewTable(keyOrdered bool) Table { return Table{View{keyOrdered: keyOrdered}} }
 
 // Clone returns an independent copy.
 func (t *Table) Clone() Table {

@@ -45,7 +45,7 @@ type Timed struct {
 
 // each calls f for the leased messages of a table, in ascending order and in ranges that have one slot and one note.
 // f must not change them, and ends the iteration by returning false.
-func (ts *Timers) each(t *Table, f func(Range, *run[slot], *note) bool) {
+func (ts *Timers) each(t *View, f func(Range, *run[slot], *note) bool) {
 	notes := ts.notes.items
 	var missing note // it is due at once, so that no lease lasts for ever
 	for i := range t.slots.items {
@@ -78,7 +78,7 @@ func (ts *Timers) update(messages Set, f func(*note)) {
 }
 
 // prune drops the notes of messages that have left the table.
-func (ts *Timers) prune(t *Table) {
+func (ts *Timers) prune(t *View) {
 	ts.notes.removeFunc(func(r *run[note]) bool {
 		next := t.Next(r.From)
 		return next.IsEmpty() || next.From >= r.To
@@ -87,7 +87,7 @@ func (ts *Timers) prune(t *Table) {
 }
 
 // Start starts the timers of a new delivery.
-func (ts *Timers) Start(t *Table, messages Range, delivery uint64, now, deadline model.Mono) {
+func (ts *Timers) Start(t *View, messages Range, delivery uint64, now, deadline model.Mono) {
 	if len(ts.notes.items) >= ts.pruneAt {
 		ts.prune(t)
 	}
@@ -95,7 +95,7 @@ func (ts *Timers) Start(t *Table, messages Range, delivery uint64, now, deadline
 }
 
 // Restart starts the timers again for a repeated pull. It does not shorten a recorded extension.
-func (ts *Timers) Restart(t *Table, messages Range, now, deadline model.Mono) {
+func (ts *Timers) Restart(t *View, messages Range, now, deadline model.Mono) {
 	var restarted Ranges
 	for r := range t.slots.overlapping(messages) {
 		if r.value.until == 0 {
@@ -110,7 +110,7 @@ func (ts *Timers) Restart(t *Table, messages Range, now, deadline model.Mono) {
 }
 
 // Resume starts the timers of all leases for a new leadership.
-func (ts *Timers) Resume(t *Table, now model.Mono, deadlineOf func(Lease) model.Mono) {
+func (ts *Timers) Resume(t *View, now model.Mono, deadlineOf func(Lease) model.Mono) {
 	var resumed runs[note]
 	ts.each(t, func(x Range, r *run[slot], earlier *note) bool {
 		n := note{delivery: r.value.delivery, since: now, deadline: deadlineOf(describe(r)), isResumed: true}
@@ -167,7 +167,7 @@ type Renewal struct {
 
 // Renew lengthens the detached leases that their consumer has not extended. It adds the deliveries that have such a
 // lease to unextended.
-func (ts *Timers) Renew(t *Table, r *Renewal, unextended map[uint64]bool) {
+func (ts *Timers) Renew(t *View, r *Renewal, unextended map[uint64]bool) {
 	var messages Ranges
 	ts.each(t, func(x Range, held *run[slot], n *note) bool {
 		s := &held.value
@@ -187,7 +187,7 @@ func (ts *Timers) Renew(t *Table, r *Renewal, unextended map[uint64]bool) {
 }
 
 // Shorten ends a session's leases by a deadline, except those that its consumer may have extended.
-func (ts *Timers) Shorten(t *Table, session uint64, deadline model.Mono) {
+func (ts *Timers) Shorten(t *View, session uint64, deadline model.Mono) {
 	var messages Ranges
 	ts.each(t, func(x Range, held *run[slot], n *note) bool {
 		if held.value.session == session && !n.isExtended && !n.isResumed {
@@ -199,7 +199,7 @@ func (ts *Timers) Shorten(t *Table, session uint64, deadline model.Mono) {
 }
 
 // Expire lists the leases that are due and have the given Policy.OutlivesSession. They are expiring from then on.
-func (ts *Timers) Expire(t *Table, now model.Mono, outlivesSession bool) (due []Lease) {
+func (ts *Timers) Expire(t *View, now model.Mono, outlivesSession bool) (due []Lease) {
 	ts.prune(t)
 	var messages Ranges
 	ts.each(t, func(x Range, r *run[slot], n *note) bool {
@@ -239,7 +239,7 @@ func (ts *Timers) IsExpiring(o model.Offset) bool { return ts.find(o).isExpiring
 func (ts *Timers) Since(o model.Offset) model.Mono { return ts.find(o).since }
 
 // Deadline returns when Expire next has a result, or model.Never.
-func (ts *Timers) Deadline(t *Table) model.Mono {
+func (ts *Timers) Deadline(t *View) model.Mono {
 	deadline := model.Never
 	ts.each(t, func(_ Range, r *run[slot], n *note) bool {
 		if r.value.state.Expires() && !n.isExpiring {
@@ -251,7 +251,7 @@ func (ts *Timers) Deadline(t *Table) model.Mono {
 }
 
 // Leases yields the messages that have a lease, in ascending order.
-func (ts *Timers) Leases(t *Table) iter.Seq[Timed] {
+func (ts *Timers) Leases(t *View) iter.Seq[Timed] {
 	return func(yield func(Timed) bool) {
 		ts.each(t, func(x Range, r *run[slot], n *note) bool {
 			l := Timed{Lease: describe(r), Since: n.since, Bytes: n.bytes, IsExtended: n.isExtended}

@@ -9,7 +9,7 @@ import (
 
 func started(t *Table, ts *Timers, messages Range, delivery uint64, deadline model.Mono) {
 	t.Take(Ranges{messages}, &Grant{Session: 1, Delivery: delivery, Policy: detached})
-	ts.Start(t, messages, delivery, 1, deadline)
+	ts.Start(&t.View, messages, delivery, 1, deadline)
 }
 
 func TestALeaseExpiresOnceUnlessItsReturnIsDropped(t *testing.T) {
@@ -18,18 +18,18 @@ func TestALeaseExpiresOnceUnlessItsReturnIsDropped(t *testing.T) {
 	started(&table, &ts, Range{0, 10}, 1, 100)
 	ts.Extend(Range{3, 10}, 200)
 
-	if due := ts.Expire(&table, 100, false); len(due) > 0 {
+	if due := ts.Expire(&table.View, 100, false); len(due) > 0 {
 		t.Errorf("%+v are due, although their policy differs", due)
 	}
-	due := ts.Expire(&table, 100, true)
+	due := ts.Expire(&table.View, 100, true)
 	if len(due) != 1 || due[0].Range != (Range{0, 3}) || !ts.IsExpiring(2) || ts.IsExpiring(3) {
 		t.Fatalf("%+v are due; want [0, 3)", due)
 	}
-	if again := ts.Expire(&table, 150, true); len(again) > 0 || ts.Deadline(&table) != 200 {
-		t.Errorf("%+v are due again, and the next deadline is %d", again, ts.Deadline(&table))
+	if again := ts.Expire(&table.View, 150, true); len(again) > 0 || ts.Deadline(&table.View) != 200 {
+		t.Errorf("%+v are due again, and the next deadline is %d", again, ts.Deadline(&table.View))
 	}
 	ts.Postpone(Range{0, 3}, 160)
-	if got := ts.Deadline(&table); got != 160 {
+	if got := ts.Deadline(&table.View); got != 160 {
 		t.Errorf("the deadline is %d after a dropped return; want 160", got)
 	}
 	if runs := len(table.slots.items); runs != 1 {
@@ -45,7 +45,7 @@ func TestSizesBelongToOneDelivery(t *testing.T) {
 	ts.SetSizes(2, 1, []uint32{9, 5, 5, 7})
 
 	var got []uint32
-	for l := range ts.Leases(&table) {
+	for l := range ts.Leases(&table.View) {
 		got = append(got, slices.Repeat([]uint32{l.Bytes}, int(l.Count()))...)
 	}
 	if want := []uint32{0, 0, 5, 5, 7, 0}; !slices.Equal(got, want) {
@@ -63,7 +63,7 @@ func TestNotesOfAckedMessagesArePruned(t *testing.T) {
 			t.Fatalf("an empty table has %d notes", notes)
 		}
 	}
-	if got := ts.Deadline(&table); got != model.Never {
+	if got := ts.Deadline(&table.View); got != model.Never {
 		t.Errorf("an empty table has the deadline %d", got)
 	}
 }

@@ -32,7 +32,7 @@ func (r *Record) Add(e *Event, now model.Wall) {
 }
 
 // Describe returns the record as of a time of the age clock.
-func (r *Record) Describe(now model.Wall) call.LostMessages {
+func (r Record) Describe(now model.Wall) call.LostMessages {
 	if r.Count == 0 {
 		return call.LostMessages{}
 	}

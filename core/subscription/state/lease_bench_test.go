@@ -1,4 +1,4 @@
-package subscription
+package state
 
 import (
 	"testing"
@@ -10,18 +10,18 @@ import (
 // BenchmarkCompetingLeases applies 20 pulls that have all read the same 1,000 messages, and
 // their acks, beside 4,000 older leases.
 func BenchmarkCompetingLeases(b *testing.B) {
-	var p partition
+	var p Partition
 	pull := func(from, to model.Offset, n uint64) {
-		p.take(&taking{grant: lease.Grant{Session: 1, Delivery: 1}, room: n, window: maxFailed}, from, to, nil)
+		p.take(&taking{grant: lease.Grant{Session: 1, Delivery: 1}, room: n, window: MaxFailed}, from, to, nil)
 	}
 	pull(0, 4000, 4000)
 	for b.Loop() {
-		from := p.edge()
+		from := p.Edge()
 		for range 20 {
 			pull(from, from+1000, 50)
 		}
 		for range 20 {
-			if err := p.ack(ackItem{ahead: intervals{{p.cursor, p.cursor + 50}}}, 100_000); err != nil {
+			if err := p.ackAllOrNothing(AckItem{Ahead: Intervals{{p.cursor, p.cursor + 50}}}, 100_000); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -1,6 +1,7 @@
-package subscription
+package state
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,12 +11,30 @@ import (
 )
 
 func TestReleasedFormats(t *testing.T) {
-	fixtures.CheckFormats(t, "core/subscription", map[string]fixtures.Codec{
-		"command": fixtures.Wire[entry],
-		"snapshot": func(data []byte) (any, []byte, error) {
-			value, encoded, err := fixtures.Wire[snapshot](data)
-			return fixtures.Renamed{Value: value, Recorded: recordedLeaseField}, encoded, err
-		},
+	const pkg = "core/subscription" // where the releases had these types
+	// Fields have been exported since, so paths are matched without regard to case.
+	spellings := map[string]string{}
+	for _, sample := range fixtures.Samples(t) {
+		if sample.Package != pkg {
+			continue
+		}
+		for path := range sample.Fields {
+			spellings[strings.ToLower(path)] = path
+		}
+	}
+	recorded := func(path, value string) (string, string) {
+		path, value = recordedLeaseField(path, value)
+		return cmp.Or(spellings[strings.ToLower(path)], path), value
+	}
+	renamed := func(codec fixtures.Codec) fixtures.Codec {
+		return func(data []byte) (any, []byte, error) {
+			value, encoded, err := codec(data)
+			return fixtures.Renamed{Value: value, Recorded: recorded}, encoded, err
+		}
+	}
+	fixtures.CheckFormats(t, pkg, map[string]fixtures.Codec{
+		"command":  renamed(fixtures.Wire[Entry]),
+		"snapshot": renamed(fixtures.Wire[snapshot]),
 	})
 }
 
@@ -25,7 +44,7 @@ func recordedLeaseField(path, value string) (string, string) {
 	case strings.Contains(path, ".exactlyOnce."):
 		return strings.NewReplacer(".ledger.entries", ".ended", ".ledger", "", ".hasConfirmed", ".isShared",
 			".Range.From", ".interval.from", ".Range.To", ".interval.to").Replace(path), value
-	case !strings.Contains(path, ".leases.slots.items"):
+	case !strings.Contains(path, ".leases.View.slots.items"):
 		return path, value
 	case strings.HasSuffix(path, ".state"):
 		ackStates := map[string]string{}
@@ -34,7 +53,7 @@ func recordedLeaseField(path, value string) (string, string) {
 		}
 		value = ackStates[value]
 	}
-	return strings.NewReplacer(".leases.slots.items", ".slots", ".Range.From", ".offset",
+	return strings.NewReplacer(".leases.View.slots.items", ".slots", ".Range.From", ".offset",
 		".value.state", ".ack", ".value.until", ".extended", ".value.endedDelivery", ".buffered.ended",
 		".value.policy.OutlivesSession", ".detached", ".value.policy.SurvivesRecall", ".buffered.on",
 		".value.policy.OnePerKey", ".buffered.blocksKey", ".value", "").Replace(path), value

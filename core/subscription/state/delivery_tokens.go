@@ -1,4 +1,4 @@
-package subscription
+package state
 
 import (
 	"slices"
@@ -10,8 +10,8 @@ import (
 // A gateway repeats a Deliver whose response is lost, with the same token. The repetition must get the messages of
 // the first try. Otherwise they would stay with a member that does not know of them, and lose an attempt.
 
-// maxEarlierTokens bounds the deliveries that a member remembers before its latest.
-const maxEarlierTokens = 16
+// MaxEarlierTokens bounds the deliveries that a member remembers before its latest.
+const MaxEarlierTokens = 16
 
 // deliveryToken is a delivery, and the token of the request that made it.
 type deliveryToken struct{ token, delivery uint64 }
@@ -22,22 +22,22 @@ func codeDeliveryToken(c *wire.Codec, t *deliveryToken) {
 }
 
 // recordDelivery makes a pull's delivery the member's latest.
-func (mb *member) recordDelivery(p *leasePull, delivery uint64) {
+func (mb *Member) recordDelivery(p *LeasePull, delivery uint64) {
 	// Such pulls can overlap. Only entries of cluster version 7 state a consumer.
-	mayOverlap := p.consumer != call.ConsumerNative && p.sequence == 0
+	mayOverlap := p.Consumer != call.ConsumerNative && p.Sequence == 0
 	if mayOverlap && mb.token != 0 {
-		if len(mb.earlierTokens) == maxEarlierTokens {
+		if len(mb.earlierTokens) == MaxEarlierTokens {
 			mb.earlierTokens = slices.Delete(mb.earlierTokens, 0, 1)
 		}
 		mb.earlierTokens = append(mb.earlierTokens, deliveryToken{mb.token, mb.delivery})
 	}
-	mb.sequence = p.sequence
+	mb.sequence = p.Sequence
 	mb.delivery = delivery
-	mb.token = p.token
+	mb.token = p.Token
 }
 
-// deliveryOf returns the delivery that the request with a token has made, or 0.
-func (mb *member) deliveryOf(token uint64) uint64 {
+// DeliveryOf returns the delivery that the request with a token has made, or 0.
+func (mb *Member) DeliveryOf(token uint64) uint64 {
 	switch token {
 	case 0:
 		return 0

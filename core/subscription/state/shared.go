@@ -1,4 +1,4 @@
-package subscription
+package state
 
 import (
 	"slices"
@@ -8,19 +8,20 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-func (s *subscription) shared() bool { return s.mode == model.ModeShared }
+// Shared reports whether the subscription is in shared mode.
+func (s *Subscription) Shared() bool { return s.mode == model.ModeShared }
 
-// session finds the member whose session has this number.
-func (s *subscription) session(joined uint64) *member {
-	i := slices.IndexFunc(s.members, func(m member) bool { return m.joined == joined })
+// Session finds the member whose session has this number.
+func (s *Subscription) Session(joined uint64) *Member {
+	i := slices.IndexFunc(s.members, func(m Member) bool { return m.joined == joined })
 	if i < 0 {
 		return nil
 	}
 	return &s.members[i]
 }
 
-// held counts the messages that are out, with one session and with all.
-func (s *subscription) held(session uint64) (own, all uint64) {
+// Held counts the messages that are out, with one session and with all.
+func (s *Subscription) Held(session uint64) (own, all uint64) {
 	for p := range s.partitions {
 		ownHere, allHere := s.partitions[p].leases.Count(session)
 		own += ownHere
@@ -30,13 +31,13 @@ func (s *subscription) held(session uint64) (own, all uint64) {
 }
 
 // room is how many messages more a session may be given; total 0: no limit.
-func (s *subscription) room(session, member, total uint64) uint64 {
-	own, all := s.held(session)
-	return remaining(own, all, member, total)
+func (s *Subscription) room(session, member, total uint64) uint64 {
+	own, all := s.Held(session)
+	return Remaining(own, all, member, total)
 }
 
-// remaining returns the room that the limits leave, given a member's leases and all leases.
-func remaining(own, all, member, total uint64) uint64 {
+// Remaining returns the room that the limits leave, given a member's leases and all leases.
+func Remaining(own, all, member, total uint64) uint64 {
 	room := member - min(own, member)
 	if total != 0 {
 		room = min(room, total-min(all, total))
@@ -44,23 +45,23 @@ func remaining(own, all, member, total uint64) uint64 {
 	return room
 }
 
-// edge is the end of what was ever looked at, or is acked there: a filter's passes
+// Edge is the end of what was ever looked at, or is acked there: a filter's passes
 // lie beyond the frontier.
-func (p *partition) edge() model.Offset { return p.acked.free(max(p.frontier, p.cursor)) }
+func (p *Partition) Edge() model.Offset { return p.acked.Free(max(p.frontier, p.cursor)) }
 
-// leased counts the messages that are out.
-func (p *partition) leased() uint64 {
+// Leased counts the messages that are out.
+func (p *Partition) Leased() uint64 {
 	_, all := p.leases.Count(0)
 	return all
 }
 
-// closed says whether a message is on its way to the dead letters: its attempts
+// Closed says whether a message is on its way to the dead letters: its attempts
 // are used up, or it is being moved.
-func (p *partition) closed(o model.Offset, attempts uint32) bool {
-	if mv := p.letters.move; mv != nil && !mv.void && mv.offset == o {
+func (p *Partition) Closed(o model.Offset, attempts uint32) bool {
+	if mv := p.letters.move; mv != nil && !mv.Void && mv.Offset == o {
 		return true
 	}
-	return p.failure(o).exhausted(attempts)
+	return p.Failure(o).Exhausted(attempts)
 }
 
 // taking is what one pull takes of one partition.
@@ -76,69 +77,69 @@ type taking struct {
 
 // full says that a message not seen before may not be looked at: each that is
 // out may come back, and has to be counted then.
-func (p *partition) full(t *taking) bool { return p.leases.Len()+len(p.failed) >= t.window }
+func (p *Partition) full(t *taking) bool { return p.leases.Len()+len(p.failed) >= t.window }
 
 // take leases what of [from, to) is open to the session, in order, and says what
 // it was. keys has one hash per message, where keys are kept in order.
-func (p *partition) take(t *taking, from, to model.Offset, keys []uint32) (taken intervals) {
+func (p *Partition) take(t *taking, from, to model.Offset, keys []uint32) (taken Intervals) {
 	if t.keyed {
 		return p.takeKeyed(t, from, to, keys)
 	}
 	window := int64(t.window - p.leases.Len() - len(p.failed))
-	for x := p.runFrom(from, to); x.from < x.to && t.room > 0; x = p.runFrom(x.to, to) {
-		if p.leases.IsLeased(x.from) || p.closed(x.from, t.attempts) {
+	for x := p.RunFrom(from, to); x.From < x.To && t.room > 0; x = p.RunFrom(x.To, to) {
+		if p.leases.IsLeased(x.From) || p.Closed(x.From, t.attempts) {
 			continue
 		}
-		n := min(x.count(), t.room)
-		if p.failure(x.from) == nil {
+		n := min(x.Count(), t.room)
+		if p.Failure(x.From) == nil {
 			if window <= 0 {
 				break
 			}
 			n = min(n, uint64(window))
 		}
-		x.to = x.from + model.Offset(n)
-		taken.add(x)
+		x.To = x.From + model.Offset(n)
+		taken.Add(x)
 		t.room, window = t.room-n, window-int64(n)
 	}
 	if n := len(taken); n > 0 {
-		p.frontier = max(p.edge(), taken[n-1].to)
+		p.frontier = max(p.Edge(), taken[n-1].To)
 		p.leases.Take(taken.leaseRanges(), &t.grant)
 	}
 	return taken
 }
 
-// runFrom returns the first unacknowledged messages of [from, to) that a lease treats alike:
+// RunFrom returns the first unacknowledged messages of [from, to) that a lease treats alike:
 // those of one lease, a single one that has failed or is being dead-lettered, or all up to the next
 // of these. The result is empty if none is left.
-func (p *partition) runFrom(from, to model.Offset) interval {
-	o := p.acked.free(max(from, p.cursor))
+func (p *Partition) RunFrom(from, to model.Offset) Interval {
+	o := p.acked.Free(max(from, p.cursor))
 	if o >= to {
-		return interval{}
+		return Interval{}
 	}
 	if tracked := p.leases.Next(o); !tracked.IsEmpty() {
 		if tracked.From <= o {
-			return interval{o, min(to, tracked.To)}
+			return Interval{o, min(to, tracked.To)}
 		}
 		to = min(to, tracked.From)
 	}
-	if k := p.acked.at(o); k < len(p.acked) {
-		to = min(to, p.acked[k].from)
+	if k := p.acked.At(o); k < len(p.acked) {
+		to = min(to, p.acked[k].From)
 	}
-	if k := p.failedAt(o); k < len(p.failed) {
+	if k := p.FailedAt(o); k < len(p.failed) {
 		to = min(to, max(p.failed[k].offset, o+1))
 	}
-	if mv := p.letters.move; mv != nil && mv.offset >= o {
-		to = min(to, max(mv.offset, o+1))
+	if mv := p.letters.move; mv != nil && mv.Offset >= o {
+		to = min(to, max(mv.Offset, o+1))
 	}
-	return interval{o, to}
+	return Interval{o, to}
 }
 
 // takeKeyed goes on at the frontier only: the keys of all that lies below and is
 // not acked are known, so that no message overtakes an earlier one of its key.
-func (p *partition) takeKeyed(t *taking, from, to model.Offset, keys []uint32) (taken intervals) {
-	for o := p.acked.free(max(from, p.cursor)); o < to && t.room > 0; o = p.acked.free(o + 1) {
-		if o >= p.edge() {
-			if o > p.acked.free(p.edge()) || p.full(t) || uint64(o-from) >= uint64(len(keys)) {
+func (p *Partition) takeKeyed(t *taking, from, to model.Offset, keys []uint32) (taken Intervals) {
+	for o := p.acked.Free(max(from, p.cursor)); o < to && t.room > 0; o = p.acked.Free(o + 1) {
+		if o >= p.Edge() {
+			if o > p.acked.Free(p.Edge()) || p.full(t) || uint64(o-from) >= uint64(len(keys)) {
 				break
 			}
 			p.leases.Track(o, keys[o-from])
@@ -147,11 +148,11 @@ func (p *partition) takeKeyed(t *taking, from, to model.Offset, keys []uint32) (
 		if !t.keyScan.Seek(&p.leases, o) {
 			break // an invariant says that it is there; nothing may go out without
 		}
-		if t.scans || p.closed(o, t.attempts) {
+		if t.scans || p.Closed(o, t.attempts) {
 			continue
 		}
 		if t.keyScan.Take(&t.grant) {
-			taken.push(o)
+			taken.Push(o)
 			t.room--
 		}
 	}
@@ -159,7 +160,7 @@ func (p *partition) takeKeyed(t *taking, from, to model.Offset, keys []uint32) (
 }
 
 // recordEnded follows leases of a partition that have ended without an ack.
-func (s *subscription) recordEnded(n model.Partition, ended []lease.Ended) {
+func (s *Subscription) recordEnded(n model.Partition, ended []lease.Ended) {
 	if s.exactlyOnce.needsLedger() {
 		s.exactlyOnce.ledger.Record(n, ended)
 		s.exactlyOnce.ledger.Trim()
@@ -167,40 +168,40 @@ func (s *subscription) recordEnded(n model.Partition, ended []lease.Ended) {
 }
 
 // countAttempts records a failure for the messages of those leases that have failed.
-func (s *subscription) countAttempts(n model.Partition, ended []lease.Ended, limit int, why reason, out *outcome) {
+func (s *Subscription) countAttempts(n model.Partition, ended []lease.Ended, limit int, why Reason, out *Outcome) {
 	for _, l := range ended {
 		if !l.Failed {
 			continue
 		}
 		exempt := l.Delivery <= s.exemptDelivery
 		for o := l.From; o < l.To; o++ {
-			at := place{n, o}
+			at := Place{n, o}
 			_ = s.fail(at, limit, s.judge(at, exempt, why), out) // there is room: see full
 		}
 	}
 }
 
 // endSession gives back the leases that depend on a session; who died counts an attempt of each.
-func (s *subscription) endSession(joined uint64, died bool, why reason, out *outcome) {
+func (s *Subscription) endSession(joined uint64, died bool, why Reason, out *Outcome) {
 	for i := range s.partitions {
 		ended := s.partitions[i].leases.EndSession(joined)
 		s.recordEnded(model.Partition(i), ended)
 		if died {
-			s.countAttempts(model.Partition(i), ended, maxFailed, why, out)
+			s.countAttempts(model.Partition(i), ended, MaxFailed, why, out)
 		}
 	}
 }
 
-// given lists what is still out of one delivery, as ranges with their attempts.
-func (s *subscription) given(session, delivery uint64) (out []call.Range) {
+// Given lists what is still out of one delivery, as ranges with their attempts.
+func (s *Subscription) Given(session, delivery uint64) (out []call.Range) {
 	if delivery == 0 {
 		return nil
 	}
 	for i := range s.partitions {
-		var offsets intervals
-		for l := range s.partitions[i].leases.Leases() {
+		var offsets Intervals
+		for l := range s.partitions[i].leases.All() {
 			if l.Delivery == delivery && (l.Session == session || l.Policy.OutlivesSession) {
-				offsets.add(interval{l.From, l.To})
+				offsets.Add(Interval{l.From, l.To})
 			}
 		}
 		out = s.partitions[i].ranges(out, model.Partition(i), offsets)
@@ -209,19 +210,19 @@ func (s *subscription) given(session, delivery uint64) (out []call.Range) {
 }
 
 // ranges appends intervals, cut where a message came back before.
-func (p *partition) ranges(out []call.Range, n model.Partition, xs intervals) []call.Range {
+func (p *Partition) ranges(out []call.Range, n model.Partition, xs Intervals) []call.Range {
 	for _, x := range xs {
-		out = p.tries(out, call.Range{Partition: n, From: x.from, To: x.to})
+		out = p.Tries(out, call.Range{Partition: n, From: x.From, To: x.To})
 	}
 	return out
 }
 
 // checkLeases says which invariant the leases of a partition break.
-func (s *subscription) checkLeases(p *partition) error {
+func (s *Subscription) checkLeases(p *Partition) error {
 	return p.leases.Check(lease.Bounds{
 		Acked:        ackedOffsets{p},
-		End:          p.edge(),
+		End:          p.Edge(),
 		LastDelivery: s.deliveries,
-		HasSession:   func(joined uint64) bool { return s.session(joined) != nil },
+		HasSession:   func(joined uint64) bool { return s.Session(joined) != nil },
 	})
 }

@@ -3,6 +3,7 @@ package subscription
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/internal/host"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -74,6 +75,8 @@ func (m *Machine) applied(h host.Group, p *proposal, out state.Outcome) {
 		}
 	case *state.ExpireCommand:
 		m.expireApplied(h, c)
+	default:
+		assert.That(false, "the leader reacts to every command that it proposes")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/consumergroup"
@@ -178,9 +179,7 @@ func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
 	}
 	bytes := len(snapshot) - len(groups)
 	return func() {
-		if m.lead != nil {
-			panic("a leading coordinator cannot be restored")
-		}
+		assert.That(m.lead == nil, "only a follower installs a snapshot")
 		installGroups()
 		m.state = decoded
 		m.weight = weight{bytes: bytes}
@@ -323,6 +322,8 @@ func (m *Machine) serve(h host.Group, w *wait) {
 	case *call.Describe, *call.ListCursors:
 		m.hold(w)
 		h.ReadIndex(w.ref)
+	default:
+		assert.That(false, "every request with a target is served")
 	}
 }
 

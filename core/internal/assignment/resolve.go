@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -189,7 +190,8 @@ func Fingerprint(topics [][]*model.Topic) uint64 {
 			encoded = binary.AppendUvarint(encoded, uint64(t.ID))
 			encoded = binary.AppendUvarint(encoded, uint64(len(t.Partitions)))
 		}
-		_, _ = digest.Write(encoded) // it never fails
+		_, err := digest.Write(encoded)
+		assert.NoError(err, "a hash takes all bytes")
 	}
 	return digest.Sum64()
 }

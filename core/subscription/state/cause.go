@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -99,6 +100,7 @@ func SubscriptionOf(c FailingCommand) model.SubscriptionID {
 	case *NackCommand:
 		return SubscriptionOf(c.Nack)
 	}
+	assert.That(false, "every failing command names its subscription")
 	return 0
 }
 

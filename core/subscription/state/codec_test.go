@@ -147,6 +147,10 @@ func TestRestoreRefusesBrokenState(t *testing.T) {
 			s.partitions[0].leases.Take(lease.Ranges{{From: 3, To: 4}}, &lease.Grant{Session: 1, Delivery: 1})
 			s.partitions[0].frontier = 4
 		},
+		"no key below the frontier": func(s *Subscription) {
+			s.keyed = true
+			s.partitions[0].frontier = 3
+		},
 		"member number": func(s *Subscription) { s.members[0].joined = 2 },
 		"id 0":          func(s *Subscription) { s.id = 0 },
 	} {

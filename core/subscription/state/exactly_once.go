@@ -1,6 +1,7 @@
 package state
 
 import (
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -61,7 +62,9 @@ func (s *Subscription) ackExactlyOnce(
 			}
 		}
 	}
-	_ = apply(item) // it can only be throttled, which leaves messages unacknowledged
+	// The loop below finds the messages that a throttled ack has left unacknowledged.
+	err := apply(item)
+	assert.That(err == nil || err.Reason == model.ReasonThrottled, "only the limit of ranges refuses an accepted ack")
 	for _, r := range current {
 		if part.IsAcked(r.Offset) {
 			continue

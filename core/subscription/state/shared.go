@@ -1,8 +1,10 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -145,9 +147,8 @@ func (p *Partition) takeKeyed(t *taking, from, to model.Offset, keys []uint32) (
 			p.leases.Track(o, keys[o-from])
 			p.frontier = o + 1
 		}
-		if !t.keyScan.Seek(&p.leases, o) {
-			break // an invariant says that it is there; nothing may go out without
-		}
+		isTracked := t.keyScan.Seek(&p.leases, o)
+		assert.That(isTracked, "with key order, the lease table has every unacknowledged message below the frontier")
 		if t.scans || p.Closed(o, t.attempts) {
 			continue
 		}
@@ -176,7 +177,9 @@ func (s *Subscription) countAttempts(n model.Partition, ended []lease.Ended, lim
 		exempt := l.Delivery <= s.exemptDelivery
 		for o := l.From; o < l.To; o++ {
 			at := Place{n, o}
-			_ = s.fail(at, limit, s.judge(at, exempt, why), out) // there is room: see full
+			// The window usually leaves room for the failure, but skipped messages can take it. The message then comes
+			// back without using an attempt.
+			_ = s.fail(at, limit, s.judge(at, exempt, why), out)
 		}
 	}
 }
@@ -219,6 +222,11 @@ func (p *Partition) ranges(out []call.Range, n model.Partition, xs Intervals) []
 
 // checkLeases says which invariant the leases of a partition break.
 func (s *Subscription) checkLeases(p *Partition) error {
+	// takeKeyed asserts this, so a snapshot that breaks it must not load.
+	unacked := uint64(p.Edge()-p.cursor) - p.acked.Within(p.cursor, p.Edge())
+	if s.keyed && uint64(p.leases.Len()) < unacked {
+		return fmt.Errorf("%d messages below the frontier are not acked, but %d have a key", unacked, p.leases.Len())
+	}
 	return p.leases.Check(lease.Bounds{
 		Acked:        ackedOffsets{p},
 		End:          p.Edge(),

@@ -51,16 +51,12 @@ func (s *Shard) Catalog() call.Catalog {
 
 // Ready says that this node knows a leader of the meta group, and that the cluster version has reached the floor.
 func (s *Shard) Ready() bool {
-	return s.knowsMetaLeader() && s.Catalog().ClusterVersion() >= compat.Floor
-}
-
-func (s *Shard) knowsMetaLeader() bool {
 	r := s.Replica(model.MetaGroup)
 	if r == nil {
 		return false
 	}
 	_, ok := r.LeaderNode()
-	return ok
+	return ok && s.Catalog().ClusterVersion() >= compat.Floor
 }
 
 // Incarnation is this start of this node's data folder.

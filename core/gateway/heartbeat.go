@@ -8,13 +8,18 @@ import (
 // extendLease gives more time for messages; without any it is the heartbeat.
 func (g *Gateway) extendLease(rq *request, c *call.ExtendLease) {
 	g.resolveExtension(rq, c, func(s *model.Subscription, req *call.ExtendLeases) {
+		reply := func(_ call.Response, err *model.Error) { g.reply(rq, &call.Empty{}, err) }
 		if len(req.Offsets) == 0 {
 			heartbeat := &call.Heartbeat{Target: req.Target, Member: req.Member, Generation: req.Generation}
-			askFor(g, rq, s.Coordinator, heartbeat, func(call.Response) { g.reply(rq, &call.Empty{}, nil) })
+			g.ask(rq, s.Coordinator, heartbeat, 0, reply)
 			return
 		}
-		// It fails only if the leases of all named partitions have gone to other members.
-		askFor(g, rq, s.Coordinator, req, func(acked *call.Acked) { g.reply(rq, &call.Empty{}, allFailed(acked.Results)) })
+		g.ask(rq, s.Coordinator, req, 0, func(resp call.Response, err *model.Error) {
+			if err == nil { // it fails only if the leases of all named partitions have gone to other members
+				err = allFailed(resp.(*call.Acked).Results)
+			}
+			reply(resp, err)
+		})
 	})
 }
 

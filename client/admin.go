@@ -80,10 +80,10 @@ func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error
 // not compared with a topic that is there.
 func (c *Client) CreateTopic(ctx context.Context, r *tapedeckv1.CreateTopicRequest,
 ) (*tapedeckv1.CreateTopicResponse, error) {
-	return repeat(ctx, c, session.Route{}, withVersion3("compaction", r.GetCleanup() != nil,
+	return repeat(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.CreateTopicResponse, error) {
 			return n.admin.CreateTopic(ctx, r)
-		}))
+		})
 }
 
 // GetTopic describes a topic and its partitions.
@@ -109,10 +109,10 @@ func (c *Client) ListTopics(ctx context.Context) ([]*tapedeckv1.Topic, error) {
 // UpdateTopic changes what the request holds and leaves the rest as it is.
 func (c *Client) UpdateTopic(ctx context.Context, r *tapedeckv1.UpdateTopicRequest,
 ) (*tapedeckv1.UpdateTopicResponse, error) {
-	return do(ctx, c, session.Route{}, withVersion3("compaction", r.GetCleanup() != nil,
+	return do(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.UpdateTopicResponse, error) {
 			return n.admin.UpdateTopic(ctx, r)
-		}))
+		})
 }
 
 // DeleteTopic deletes a topic and its messages for good.
@@ -126,16 +126,10 @@ func (c *Client) DeleteTopic(ctx context.Context, r *tapedeckv1.DeleteTopicReque
 // CreateSubscription defines a subscription. The same again succeeds.
 func (c *Client) CreateSubscription(ctx context.Context, r *tapedeckv1.CreateSubscriptionRequest,
 ) (*tapedeckv1.CreateSubscriptionResponse, error) {
-	create := withEventTime(r.GetEventTime() != nil,
+	return repeat(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.CreateSubscriptionResponse, error) {
 			return n.admin.CreateSubscription(ctx, r)
 		})
-	create = withVersion6("the circuit breaker", r.GetCircuitBreaker(), create)
-	create = withVersion6("stuck_after", r.GetStuckAfter() != nil, create)
-	create = withVersion7("pubsub_name", r.GetPubsubName() != "", create)
-	create = withVersion7("declared_share_group", r.GetDeclaredShareGroup() != "", create)
-	create = withVersion7("max_backlog_wait", r.GetMaxBacklogWait() != nil, create)
-	return repeat(ctx, c, session.Route{}, withVersion3("push", r.GetPush() != nil, create))
 }
 
 // GetSubscription describes a subscription: settings, members, cursors, lag, and the diagnosis.
@@ -159,16 +153,10 @@ func (c *Client) ListSubscriptions(ctx context.Context, topic string) ([]*tapede
 // UpdateSubscription changes what the request holds and leaves the rest as it is.
 func (c *Client) UpdateSubscription(ctx context.Context, r *tapedeckv1.UpdateSubscriptionRequest,
 ) (*tapedeckv1.UpdateSubscriptionResponse, error) {
-	update := withVersion3("push", r.GetPush() != nil,
+	return do(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.UpdateSubscriptionResponse, error) {
 			return n.admin.UpdateSubscription(ctx, r)
 		})
-	update = withVersion6("the circuit breaker", r != nil && r.CircuitBreaker != nil, update)
-	update = withVersion6("stuck_after", r.GetStuckAfter() != nil, update)
-	update = withVersion7("pubsub_name", r != nil && r.PubsubName != nil, update)
-	update = withVersion7("declared_share_group", r != nil && r.DeclaredShareGroup != nil, update)
-	update = withVersion7("max_backlog_wait", r.GetMaxBacklogWait() != nil, update)
-	return do(ctx, c, session.Route{}, update)
 }
 
 // DeleteSubscription deletes a subscription and its cursors for good.
@@ -182,10 +170,9 @@ func (c *Client) DeleteSubscription(ctx context.Context, subscription string) er
 
 // Seek moves a subscription's cursors; what was delivered before is void.
 func (c *Client) Seek(ctx context.Context, r *tapedeckv1.SeekRequest) (*tapedeckv1.SeekResponse, error) {
-	return do(ctx, c, session.Route{}, withEventTime(r.GetEventTime() != nil,
-		func(ctx context.Context, n *node) (*tapedeckv1.SeekResponse, error) {
-			return n.pubsub.Seek(ctx, r)
-		}))
+	return do(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.SeekResponse, error) {
+		return n.pubsub.Seek(ctx, r)
+	})
 }
 
 // CreateSnapshot keeps a subscription's cursors under a name, to seek to.

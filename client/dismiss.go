@@ -27,7 +27,7 @@ func (c *Client) DismissDeadLetters(ctx context.Context, topic string, positions
 					return n.deadLetters.DismissDeadLetters(ctx, req)
 				})
 			if err != nil {
-				return dismissed, needsVersion(7, err, "dismissing dead letters")
+				return dismissed, err
 			}
 			dismissed += int(resp.GetDismissed())
 			more = resp.GetRemaining() > 0

@@ -18,7 +18,7 @@ import (
 const ReasonWrongCluster = string(model.ReasonWrongCluster)
 
 // ClusterID returns Config.ClusterID or the id that the client has learned. It is
-// empty before the first call, and while only nodes of release 40f2275 have responded.
+// empty before the first call.
 func (c *Client) ClusterID() string { return c.nodes.cluster.ID() }
 
 // GetClusterIdentity returns only the IDs of the cluster and its nodes. Unlike GetCluster, it needs no permission.
@@ -30,7 +30,7 @@ func (c *Client) GetClusterIdentity(ctx context.Context) (*tapedeckv1.GetCluster
 
 // GetClusterFrom returns the named node's view of the cluster. Another node relays
 // the request, so the named node need not be reachable from the client. The call is
-// not retried. Nodes of release 40f2275 cannot relay; the error code is then Unimplemented.
+// not retried.
 func (c *Client) GetClusterFrom(ctx context.Context, name string) (*tapedeckv1.GetClusterResponse, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -38,12 +38,7 @@ func (c *Client) GetClusterFrom(ctx context.Context, name string) (*tapedeckv1.G
 		defer cancel()
 	}
 	view, err := ask(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.GetClusterResponse, error) {
-		view, err := n.admin.GetCluster(ctx, &tapedeckv1.GetClusterRequest{Node: name})
-		if err == nil && name != "" && view.GetSelf() != name {
-			return nil, &Error{Code: connect.CodeUnimplemented, Reason: ReasonNotSent,
-				Message: "node " + view.GetSelf() + " runs a release that cannot relay requests"}
-		}
-		return view, err
+		return n.admin.GetCluster(ctx, &tapedeckv1.GetClusterRequest{Node: name})
 	})
 	if err != nil {
 		err.Maybe = false

@@ -18,7 +18,7 @@ func (m *Message) NackWithError(delay time.Duration, err error) {
 // failures that no retry can fix. Later messages of the partition or key are redelivered as
 // after a Nack.
 //
-// If the subscription has no dead-letter topic or the cluster version is below 3, the message is
+// If the subscription has no dead-letter topic, the message is
 // nacked instead and WithTrouble gets the broker's error. After Ack or Nack, Reject does nothing.
 func (m *Message) Reject(err error) {
 	if m.from != nil {

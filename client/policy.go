@@ -27,7 +27,7 @@ func (e *Error) endsCall() bool {
 // Retryable says whether the same call may succeed later, unchanged. It is false if the call's context has ended it.
 func (e *Error) Retryable() bool {
 	isContextError := e.Reason == "" && (e.Code == connect.CodeCanceled || e.Code == connect.CodeDeadlineExceeded)
-	// The client had no token, or found only nodes of an older release.
+	// The client had no token.
 	needsSetup := e.Reason == ReasonNotSent && e.Code != connect.CodeUnavailable
 	return e.isTransient() && !isContextError && !needsSetup
 }

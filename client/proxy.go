@@ -39,7 +39,7 @@ func (f proxyFilter) Do(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Release 40f2275, and a node that has no cluster yet, do not send the header.
+	// A node that has no cluster yet does not send the header.
 	isFromNode := res.Header.Get(model.ClusterIDHeader) != "" || isConnectError(body)
 	if !isFromNode {
 		return nil, proxyError(req.URL.Host, res.StatusCode)

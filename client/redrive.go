@@ -20,7 +20,7 @@ type RedriveRequest struct {
 	// Max stops the redrive after so many messages, skipped ones included unless they are kept. 0: no limit.
 	Max int
 	// KeepSkipped leaves the messages that cannot be republished waiting, so the next redrive tries them again.
-	// Without it, and on a node before release 0.7.0, they count as dismissed.
+	// Without it, they count as dismissed.
 	KeepSkipped bool
 	// DryRun reports what the redrive would do now, and changes nothing.
 	DryRun bool
@@ -33,7 +33,7 @@ type RedriveRequest struct {
 type RedriveResult struct{ Redriven, Skipped int }
 
 // Redrive has the broker republish dead letters, each exactly once. After an interruption, a new
-// call without Positions continues with those that still wait. It needs cluster version 3.
+// call without Positions continues with those that still wait.
 func (c *Client) Redrive(ctx context.Context, r RedriveRequest) (result RedriveResult, err error) {
 	left := func() int {
 		if r.KeepSkipped { // kept messages would use up the limit of every later redrive
@@ -51,7 +51,7 @@ func (c *Client) Redrive(ctx context.Context, r RedriveRequest) (result RedriveR
 			if err != nil {
 				return err
 			}
-			req.StartOffset = max(req.GetStartOffset(), resp.GetNextOffset()) // an older node reports 0
+			req.StartOffset = max(req.GetStartOffset(), resp.GetNextOffset())
 			result.Redriven += int(resp.GetRedriven())
 			if result.Skipped += len(resp.GetSkipped()); r.OnProgress != nil {
 				r.OnProgress(resp)
@@ -77,17 +77,16 @@ func (c *Client) redriveStep(ctx context.Context, r *RedriveRequest, req *tapede
 			func(ctx context.Context, n *node) (*tapedeckv1.PreviewRedriveResponse, error) {
 				return n.deadLetters.PreviewRedrive(ctx, &tapedeckv1.PreviewRedriveRequest{Redrive: req})
 			})
-		return resp.GetOutcome(), needsVersion(7, err, "a dry run of a redrive")
+		return resp.GetOutcome(), err
 	}
 	invoke := repeat[*tapedeckv1.RedriveResponse]
 	if r.Max > 0 || len(r.Positions) > 0 { // a request whose response was lost may have used up the limit
 		invoke = do[*tapedeckv1.RedriveResponse]
 	}
-	resp, err := invoke(ctx, c, session.Route{},
+	return invoke(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.RedriveResponse, error) {
 			return n.redrive.Redrive(ctx, req)
 		})
-	return resp, needsVersion3(err, "redrive")
 }
 
 // redriveRequests returns the first request for each position, or else for each partition with messages.
@@ -115,9 +114,8 @@ func (c *Client) redriveRequests(ctx context.Context, r *RedriveRequest) (all []
 // GetRedriveState counts the dead letters that wait for a redrive, and tells whether given ones do.
 func (c *Client) GetRedriveState(ctx context.Context, r *tapedeckv1.GetRedriveStateRequest,
 ) (*tapedeckv1.GetRedriveStateResponse, error) {
-	resp, err := query(ctx, c, session.Route{},
+	return query(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.GetRedriveStateResponse, error) {
 			return n.redrive.GetRedriveState(ctx, r)
 		})
-	return resp, needsVersion3(err, "redrive")
 }

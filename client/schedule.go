@@ -30,7 +30,7 @@ type ScheduledMessage struct {
 }
 
 // Schedule stores up to 10,000 messages, all or none, and returns their IDs. Its retries create no
-// duplicates, but a new call after an Error with Maybe can. It needs cluster version 3.
+// duplicates, but a new call after an Error with Maybe can.
 func (c *Client) Schedule(ctx context.Context, topic string, messages ...ScheduledMessage) ([]string, error) {
 	req := &tapedeckv1.ScheduleRequest{Topic: topic, Messages: make([]*tapedeckv1.ScheduledMessage, len(messages))}
 	for i := range messages {
@@ -51,7 +51,7 @@ func (c *Client) Schedule(ctx context.Context, topic string, messages ...Schedul
 		if !e.Maybe && (e.Code == connect.CodeResourceExhausted || e.Code == connect.CodeNotFound) {
 			c.scheduleProducers.put(p)
 		}
-		return nil, needsVersion3(e, "scheduling messages")
+		return nil, e
 	}
 	p.next[topic] += uint64(len(messages))
 	c.scheduleProducers.put(p)
@@ -95,11 +95,10 @@ func (s *ScheduledMessage) encode(field string) (*tapedeckv1.ScheduledMessage, e
 // ListScheduled returns one page of a topic's pending messages, and their number.
 func (c *Client) ListScheduled(ctx context.Context, r *tapedeckv1.ListScheduledRequest,
 ) (*tapedeckv1.ListScheduledResponse, error) {
-	resp, err := query(ctx, c, session.Route{},
+	return query(ctx, c, session.Route{},
 		func(ctx context.Context, n *node) (*tapedeckv1.ListScheduledResponse, error) {
 			return n.schedule.ListScheduled(ctx, r)
 		})
-	return resp, needsVersion3(err, "scheduling messages")
 }
 
 // Scheduled iterates over a topic's pending messages in storage order. A message that the broker
@@ -135,7 +134,7 @@ func (c *Client) CancelScheduled(ctx context.Context, topic string, ids ...strin
 		func(ctx context.Context, n *node) (*tapedeckv1.CancelScheduledResponse, error) {
 			return n.schedule.CancelScheduled(ctx, &tapedeckv1.CancelScheduledRequest{Topic: topic, Ids: ids})
 		})
-	return resp.GetCanceledIds(), needsVersion3(err, "scheduling messages")
+	return resp.GetCanceledIds(), err
 }
 
 // maxIdleProducers bounds a producerPool.

@@ -65,7 +65,7 @@ func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) 
 
 // Shutdown stops the subscriber gracefully. It starts no more messages, lets the running handlers finish with their
 // contexts intact, sends their acks and leaves the subscription. Run then returns nil, and a Messages loop ends.
-// Meanwhile, from cluster version 6, other members get the messages that it has not started, and the partitions
+// Meanwhile, other members get the messages that it has not started, and the partitions
 // without a running handler. A handler must not wait for Shutdown.
 //
 // If ctx ends first, Shutdown cancels the handlers' contexts and returns the error of ctx. The subscriber then leaves

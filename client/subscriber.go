@@ -37,7 +37,7 @@ type subscriberConfig struct {
 // does not end its session.
 func WithMember(name string, static bool) SubscriberOption {
 	return func(c *subscriberConfig) {
-		c.session.Member, c.session.Static, c.session.MemberIsNew = model.MemberID(name), static, false
+		c.session.Member, c.session.Static = model.MemberID(name), static
 	}
 }
 
@@ -129,7 +129,7 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 		return nil, fromModel(bad, false)
 	}
 	cfg := subscriberConfig{session: session.ConsumerConfig{
-		Subscription: subscription, Member: model.MemberID(randomName("go")), MemberIsNew: true,
+		Subscription: subscription, Member: model.MemberID(randomName("go")),
 		Seed: rand.Uint64(), Unpack: unpack, Started: model.Wall(time.Now().UnixNano()), Handover: true,
 		Prefetch: true,
 	}}

@@ -26,7 +26,7 @@ type Tail struct {
 	// OnTrouble, if set, gets the errors that are retried: a broken stream, or an unavailable partition.
 	OnTrouble func(error)
 	// OnCaughtUp, if set, is called once, when Messages has yielded every message that was published before
-	// Client.Tail was called. Like the request's Last and StopAtEnd, it needs a node of release 0.6.0 or later.
+	// Client.Tail was called.
 	OnCaughtUp func()
 
 	client    *Client
@@ -38,7 +38,6 @@ type Tail struct {
 	last      uint32                     // messages by which the positions have yet to move back
 
 	hasCaughtUp bool
-	isSupported bool // some node has had the features of release 0.6.0
 }
 
 // Tail finds the start of a reader, which by default is the end of the topic. Tail.Messages then yields every message
@@ -75,7 +74,6 @@ func (t *Tail) Cursor() *tapedeckv1.TailCursor {
 func (t *Tail) takePositions(res *tapedeckv1.TailResponse) {
 	t.move(res.GetPositions()...)
 	t.last = res.GetLast()
-	t.isSupported = t.isSupported || res.GetSupportsEnd()
 	if ends := res.GetEnds(); len(ends) > 0 {
 		t.request.Ends = ends
 	}
@@ -124,13 +122,7 @@ func (t *Tail) Messages(ctx context.Context) iter.Seq2[*Message, error] {
 				break
 			}
 			err.Maybe = false
-			// During an upgrade, only older nodes may be up for a while. Without any sign of a newer one, a loop
-			// could wait for OnCaughtUp forever.
-			isRetried := err.isTransient()
-			if err.Code == connect.CodeUnimplemented {
-				isRetried = t.isSupported || !needsEndSupport(t.request)
-			}
-			if !isRetried {
+			if !err.isTransient() {
 				yield(nil, err)
 				return
 			}
@@ -222,9 +214,6 @@ func (c *Client) receiveTail(
 		if err != nil {
 			break
 		}
-		if needsEndSupport(req) && !res.GetSupportsEnd() {
-			return olderNode(n, "find the last messages or the end of a topic")
-		}
 		hasResponded = true
 		watchdog.Stop() // the caller sets the pace
 		if !take(res) {
@@ -236,28 +225,9 @@ func (c *Client) receiveTail(
 		return &Error{Code: connect.CodeUnavailable,
 			Message: fmt.Sprintf("%s has sent nothing for %v", n.address, tailSilence)}
 	}
-	return explainTailError(n, err, hasResponded)
-}
-
-func explainTailError(n *node, err error, hasResponded bool) error {
-	_, isFromNode := rpcerror.FromServer(err)
-	switch e := wrap(err); {
-	case hasResponded && !isFromNode:
+	if _, isFromNode := rpcerror.FromServer(err); hasResponded && !isFromNode {
 		// A stream that breaks is retried, whichever code Connect gives the failure.
-		return &Error{Code: connect.CodeUnavailable, Message: e.Message}
-	case lacksProcedure(e):
-		return olderNode(n, "tail a topic")
+		return &Error{Code: connect.CodeUnavailable, Message: wrap(err).Message}
 	}
 	return err
-}
-
-// needsEndSupport reports whether a request has a field that nodes before release 0.6.0 ignore.
-func needsEndSupport(r *tapedeckv1.TailRequest) bool {
-	return r.GetLast() > 0 || r.GetCursor().GetLast() > 0 || r.GetReportCaughtUp() || r.GetStopAtEnd()
-}
-
-// olderNode returns an error whose reason makes the call try the other nodes.
-func olderNode(n *node, action string) *Error {
-	return &Error{Code: connect.CodeUnimplemented, Reason: ReasonNotSent,
-		Message: "the node at " + n.address + " runs an older release, which cannot " + action + "; upgrade it"}
 }

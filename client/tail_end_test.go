@@ -4,14 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"slices"
-	"strings"
 	"testing"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
@@ -81,31 +76,4 @@ func lastError(ctx context.Context, tail *client.Tail) (last error) {
 		last = err
 	}
 	return last
-}
-
-func TestTailRefusesANodeThatIgnoresItsOptions(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		first, _ := proto.Marshal(&tapedeckv1.TailResponse{TopicId: 1}) // as from release 0.5.0
-		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-		_, _ = w.Write(append([]byte{0, 0, 0, 0, byte(len(first))}, first...))
-	}))
-	t.Cleanup(node.Close)
-	c := newClient(t, node.URL)
-	expectRefusal := func(err error) {
-		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "older release, which cannot find the last messages or the end") {
-			t.Errorf("got %v", err)
-		}
-	}
-	for _, r := range []*tapedeckv1.TailRequest{
-		{StopAtEnd: true},
-		{Start: &tapedeckv1.TailRequest_Last{Last: 1}},
-		{Start: &tapedeckv1.TailRequest_Cursor{Cursor: &tapedeckv1.TailCursor{Last: 1}}},
-	} {
-		_, err := c.Tail(t.Context(), r)
-		expectRefusal(err)
-	}
-	tail := openTail(t, c, &tapedeckv1.TailRequest{})
-	tail.OnCaughtUp = func() { t.Error("caught up") }
-	expectRefusal(lastError(within(t, time.Minute), tail))
 }

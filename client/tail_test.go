@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -199,17 +196,4 @@ func TestTailWaitsForAResponseOnASlowLink(t *testing.T) {
 			t.Errorf("got %v", got)
 		}
 	})
-}
-
-func TestTailExplainsAnOlderNode(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotFound)
-		_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"no route for %s"}`, r.URL.Path)
-	}))
-	t.Cleanup(node.Close)
-	_, err := newClient(t, node.URL).Tail(t.Context(), &tapedeckv1.TailRequest{Topic: "orders"})
-	if err == nil || !strings.Contains(err.Error(), "runs an older release, which cannot tail") {
-		t.Errorf("got %v", err)
-	}
 }

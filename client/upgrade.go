@@ -9,7 +9,6 @@ import (
 )
 
 // RetentionForever is the retention time of a topic whose messages never expire by age.
-// Like any retention above 30 days, it needs cluster version 2.
 const RetentionForever = model.RetentionForever
 
 // UpgradeCluster raises the cluster version to the highest that the nodes support. After

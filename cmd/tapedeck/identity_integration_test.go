@@ -38,7 +38,7 @@ func serveBinary(t *testing.T, binary, id, listen, peers string, flags ...string
 }
 
 func TestIntegrationIdentityAcrossReleases(t *testing.T) {
-	binaries := []string{"tapedeck", "tapedeck-v1"}
+	binaries := []string{"tapedeck", "tapedeck-v7"}
 	for _, right := range binaries {
 		for _, wrong := range binaries {
 			t.Run("right="+right+",wrong="+wrong, func(t *testing.T) {
@@ -69,14 +69,14 @@ func TestIntegrationIdentityInAMixedCluster(t *testing.T) {
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", addresses[0], addresses[1], addresses[2])
 	advertised := strings.Replace(addresses[0], "127.0.0.1", "localhost", 1)
 	killN1 := serveBinary(t, "tapedeck", "n1", addresses[0], peers, "--advertise", advertised)
-	serveBinary(t, "tapedeck-v1", "n2", addresses[1], peers)
-	killN3 := serveBinary(t, "tapedeck-v1", "n3", addresses[2], peers)
+	serveBinary(t, "tapedeck-v7", "n2", addresses[1], peers)
+	killN3 := serveBinary(t, "tapedeck-v7", "n3", addresses[2], peers)
 	current, old := shell{t, addresses[0]}, shell{t, addresses[1]}
 
 	current.ok("", "cluster wait --no-direct", "complete: 3 nodes")
 	current.ok("", "cluster status", advertised)
 	old.ok("", "cluster wait", "complete: 3 nodes")
-	old.fails("cluster wait --no-direct --within 2s", "cannot relay")
+	old.ok("", "cluster wait --no-direct", "complete: 3 nodes")
 	old.ok("", "topic create orders --cluster-id "+current.ok("", "cluster id"))
 	old.fails("topic list --cluster-id 0123456789abcdef", client.ReasonWrongCluster)
 

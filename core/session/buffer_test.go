@@ -32,7 +32,8 @@ func (b *endlessBacklog) answer(r *call.Pull) *call.PullResult {
 	v.Stamp(b.next, 0)
 	b.next = v.Next()
 	return &call.PullResult{Member: "m", Generation: 1, More: true, Delivery: r.PullSequence,
-		Ranges: []call.PulledRange{{Range: call.Range{From: v.Base(), To: v.Next()}, Batches: []batch.View{v}}}}
+		Continuations: []call.Continuation{{Fence: 1}},
+		Ranges:        []call.PulledRange{{Range: call.Range{From: v.Base(), To: v.Next()}, Batches: []batch.View{v}}}}
 }
 
 func TestBufferIsBoundedInBytes(t *testing.T) {

@@ -24,9 +24,6 @@ type ConsumerConfig struct {
 	// KeyOrdered is the subscription's too, in mode shared: what follows a message
 	// of its key is given back with it.
 	KeyOrdered bool
-	// MemberIsNew says that the name was drawn for this consumer: no earlier one
-	// of that name can have left requests on their way.
-	MemberIsNew bool
 	// Started is when this process began: of two that use one name the later one is
 	// served. 0: the broker cannot tell them apart.
 	Started model.Wall
@@ -169,8 +166,6 @@ type Consumer struct {
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
 	gaveUpAck bool // while leaving
-	// mayHaveStray says that a pull with an unknown outcome, or one of an earlier process, may reach a coordinator.
-	mayHaveStray bool
 	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
 	firstPulledAt model.Mono
 	droppedAtPull uint64 // pulls at the last Drop
@@ -204,10 +199,6 @@ type track struct {
 	deaf        int    // nacks queued or under way
 	nack        uint64 // the sequence of the last one, until a pull restarts
 	continuedBy uint64 // the number of the latest pull whose messages are accepted
-
-	// Only assumeContinuations reads these.
-	ackedAtPull   uint64 // Consumer.pulls when an ack last succeeded
-	awaitsRestart bool   // messages were dropped since the pulls last began at the cursors
 }
 
 type handed struct {
@@ -228,7 +219,6 @@ func NewConsumer(cfg ConsumerConfig) *Consumer {
 		cfg: cfg, backoff: newBackoff(cfg.MinBackoff, cfg.MaxBackoff, cfg.Seed), member: cfg.Member,
 		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never, pullSize: newPullSize(cfg.MaxBytes),
 		cancelAt: model.Never, nackings: rand.New(rand.NewPCG(cfg.Seed, 0x6e61636b)).Uint64() >> 1,
-		mayHaveStray: cfg.Member != "" && !cfg.MemberIsNew,
 	}
 	if cfg.Prefetch && cfg.Handover {
 		c.waiting.speed = prefetch.New(cfg.Concurrency, 1)

@@ -28,7 +28,6 @@ type coordinator struct {
 	batchSize  int
 	overlaps   bool // reports backlogs, and serves pulls with Ahead
 	overlapped int
-	states     bool // what its responses continue, as from cluster version 6 on
 }
 
 type share struct {
@@ -41,7 +40,7 @@ type share struct {
 }
 
 func newCoordinator(t fataler, sizes ...int) *coordinator {
-	c := &coordinator{t: t, generation: 1, batchSize: 3, states: true}
+	c := &coordinator{t: t, generation: 1, batchSize: 3}
 	for _, n := range sizes {
 		c.parts = append(c.parts, &share{messages: n, fence: 1, processed: map[model.Offset]model.Generation{}})
 	}
@@ -108,12 +107,11 @@ func (c *coordinator) pull(r *call.Pull) (*call.PullResult, *model.Error) {
 	room := int(r.MaxMessages)
 	for i, s := range c.parts {
 		from, to := s.position, min(s.position+model.Offset(room), model.Offset(s.messages))
-		if k := (call.Continuation{Partition: model.Partition(i), Fence: s.fence, Nack: s.nack}); c.states {
-			if from > s.cursor {
-				k.After = from
-			}
-			out.Continuations = append(out.Continuations, k)
+		k := call.Continuation{Partition: model.Partition(i), Fence: s.fence, Nack: s.nack}
+		if from > s.cursor {
+			k.After = from
 		}
+		out.Continuations = append(out.Continuations, k)
 		if from == to {
 			continue
 		}
@@ -263,7 +261,6 @@ func TestConsumerUnderFaults(t *testing.T) {
 		co := newCoordinator(t, rapid.IntRange(0, 40).Draw(t, "p0"), rapid.IntRange(0, 40).Draw(t, "p1"), 7)
 		co.batchSize = rapid.IntRange(1, 5).Draw(t, "batch")
 		co.overlaps = rapid.Bool().Draw(t, "overlaps")
-		co.states = rapid.Bool().Draw(t, "states")
 		cfg := ConsumerConfig{
 			MaxMessages: uint32(rapid.IntRange(1, 10).Draw(t, "max")), MaxBuffered: rapid.IntRange(1, 15).Draw(t, "buffered"),
 			AckInterval: time.Duration(rapid.IntRange(-1, 50).Draw(t, "ack")) * time.Millisecond,
@@ -286,12 +283,7 @@ func TestConsumerUnderFaults(t *testing.T) {
 				co.parts[0].messages += 5
 			}
 		}
-		mayHaveUnseenLeases := r.strays > 0 && !co.states // see TestAFirstPullThatArrivesAfterAFailover
 		r.lossy, r.strays = 0, 0
-		r.run(time.Minute)
-		if mayHaveUnseenLeases {
-			co.expireLeases()
-		}
 		r.run(time.Minute)
 		if r.most > r.c.cfg.MaxBuffered {
 			t.Fatalf("held %d messages of at most %d", r.most, r.c.cfg.MaxBuffered)
@@ -309,27 +301,19 @@ func TestConsumerUnderFaults(t *testing.T) {
 	})
 }
 
-// The new coordinator takes the late pull for the consumer's previous one. Below cluster version 6, the empty responses
-// that follow do not show that, so its messages come again only when their leases expire.
+// The new coordinator takes the late pull for the consumer's previous one. The empty responses that follow show that.
 func TestAFirstPullThatArrivesAfterAFailover(t *testing.T) {
-	for _, states := range []bool{true, false} {
-		co := newCoordinator(t, 7)
-		co.states = states
-		r := newConsumerRig(1, co, ConsumerConfig{MaxMessages: 5, MaxBuffered: 5, Wait: -1})
-		r.gives = false
-		r.run(time.Second)
-		co.failover()
-		co.parts[0].cursor = 5 // as if its ack had come first
-		_, _ = co.pull(&call.Pull{PullSequence: 1, MaxMessages: 5})
-		r.gives = true
-		r.run(time.Minute)
-		if !states {
-			co.expireLeases()
-			r.run(time.Minute)
-		}
-		if cursor := co.parts[0].cursor; cursor != 7 {
-			t.Errorf("with continuations %v: the cursor is %d", states, cursor)
-		}
+	co := newCoordinator(t, 7)
+	r := newConsumerRig(1, co, ConsumerConfig{MaxMessages: 5, MaxBuffered: 5, Wait: -1})
+	r.gives = false
+	r.run(time.Second)
+	co.failover()
+	co.parts[0].cursor = 5 // as if its ack had come first
+	_, _ = co.pull(&call.Pull{PullSequence: 1, MaxMessages: 5})
+	r.gives = true
+	r.run(time.Minute)
+	if cursor := co.parts[0].cursor; cursor != 7 {
+		t.Errorf("the cursor is %d", cursor)
 	}
 }
 
@@ -466,14 +450,14 @@ func TestConsumerDoesNotSpin(t *testing.T) {
 // While a nack has no answer, pulls bring what is not taken in: they are not made in a
 // tight loop.
 func TestConsumerDoesNotSpinBehindANack(t *testing.T) {
-	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true})
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a"})
 	now, pulls := model.Mono(time.Hour), 0
 	for end := now.Add(5 * time.Second); now < end; now = max(now.Add(time.Millisecond), min(c.Next(), end)) {
 		for _, s := range c.Poll(now) {
 			if _, ok := s.Call.(*call.Pull); ok {
 				pulls++
 				c.Done(now.Add(time.Millisecond), s.ID,
-					&call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(10)}}, nil)
+					orderedPull(2, 10), nil)
 			}
 		}
 		for _, d := range c.Take(0) {

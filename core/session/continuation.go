@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -21,21 +20,19 @@ import (
 //	5         fence 2, after 8, offsets 8-9  a gap: restart
 //	5         fence 4, after 0, offsets 0-2  a seek: what is held goes, and 0-2 are new
 //
+// A node of release 0.7.0 omits the continuations while its catalog lags. Its messages then continue nothing.
+//
 // web/client/src/continuation.ts has the same rule. Both are tested with testdata/deliveries.txt.
 
 // receiveOrdered takes in the messages of a response that continue their partitions.
-func (c *Consumer) receiveOrdered(now model.Mono, r *decodedPull) {
+func (c *Consumer) receiveOrdered(r *decodedPull) {
 	for i := range r.Ranges {
 		if p := r.Ranges[i].Partition; c.findTrack(p) == nil {
 			// The last assignment did not have this partition, so only a later generation can have brought it.
 			c.track(p).fence = c.handlers.generation + 1
 		}
 	}
-	continuations := r.Continuations
-	if len(continuations) == 0 {
-		continuations = c.assumeContinuations(now, r)
-	}
-	for _, k := range continuations {
+	for _, k := range r.Continuations {
 		t := c.track(k.Partition)
 		c.fenceTrack(t, k.Fence)
 		isOutdated := r.Generation < t.fence || c.pulling <= c.droppedAtPull
@@ -61,7 +58,6 @@ func (c *Consumer) receiveOrdered(now model.Mono, r *decodedPull) {
 // accept buffers the messages of a range that are not repetitions.
 func (c *Consumer) accept(t *track, generation model.Generation, r *call.PulledRange, ds []Delivery) {
 	t.generation = generation
-	t.awaitsRestart = false
 	if r.To != 0 && r.To <= t.received {
 		return
 	}
@@ -85,49 +81,12 @@ func (c *Consumer) accept(t *track, generation model.Generation, r *call.PulledR
 	c.buffer.push(ds)
 }
 
-// noContinuation is an After that no consumer has reached.
-const noContinuation = model.Offset(math.MaxUint64)
-
-// assumeContinuations stands in for a cluster below version 6, which does not say what a response continues. It assumes
-// the worst that the consumer cannot rule out.
-func (c *Consumer) assumeContinuations(now model.Mono, r *decodedPull) (out []call.Continuation) {
-	// No time limit applies: a frozen node or proxy can pass an abandoned pull on at any time.
-	mayFollowStray := c.sequence > 1 && c.mayHaveStray
-	for i := range r.Ranges {
-		t := c.track(r.Ranges[i].Partition)
-		if i > 0 && r.Ranges[i-1].Partition == t.partition {
-			continue
-		}
-		k := call.Continuation{Partition: t.partition, Fence: t.fence, Nack: t.nack}
-		if mayFollowStray {
-			k.After = r.Ranges[i].From
-		}
-		// A new generation may mean a seek. That makes no difference to an idle partition, and the others wait for
-		// the assignment, which has the fence.
-		knowsFence := r.Generation == t.generation || r.Generation <= c.handlers.generation
-		isIdle := len(t.handed) == 0 && !t.ackable && c.pulling > t.ackedAtPull
-		if !knowsFence && isIdle {
-			k.Fence = r.Generation
-		}
-		isUnknown := !knowsFence && !isIdle
-		if hasAssignments := c.handlers.generation != 0; isUnknown && !hasAssignments {
-			c.dropHeld(t)
-			c.FlushAcks(now)
-		}
-		if isUnknown || t.awaitsRestart {
-			k.After = noContinuation
-		}
-		out = append(out, k)
-	}
-	return out
-}
-
 // restartPulls makes the next pull begin at the cursors.
 func (c *Consumer) restartPulls() {
 	c.restart, c.sequence, c.overlap.size = false, 1, 0
 	for _, t := range c.order {
 		if t.deaf == 0 { // the response will follow all nacks, even those that had no effect
-			t.awaitsRestart, t.nack = false, 0
+			t.nack = 0
 		}
 	}
 }
@@ -139,7 +98,6 @@ func (c *Consumer) dropFrom(t *track, offset model.Offset) {
 	t.handed = slices.DeleteFunc(t.handed, func(h handed) bool { return h.offset >= offset })
 	c.dropFromBuffer(func(d *Delivery) bool { return d.Partition == t.partition && d.Offset >= offset })
 	t.received = offset
-	t.awaitsRestart = true
 	c.pruneWatches()
 }
 

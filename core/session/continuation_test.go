@@ -23,7 +23,7 @@ func TestStaleDeliveries(t *testing.T) {
 	for _, block := range strings.Split(string(text), "\ncase ")[1:] {
 		lines := strings.Split(strings.TrimSpace(block), "\n")
 		t.Run(lines[0], func(t *testing.T) {
-			cfg := ConsumerConfig{Subscription: "t/s", Member: "m", MemberIsNew: lines[1] != "named", Handover: true}
+			cfg := ConsumerConfig{Subscription: "t/s", Member: "m", Handover: true}
 			s := &deliveryScript{t: t, c: NewConsumer(cfg), open: map[reflect.Type]Send{}, taken: map[string]Delivery{}}
 			for _, s.line = range lines[1:] {
 				s.poll()
@@ -80,9 +80,6 @@ func (s *deliveryScript) step(words []string) {
 		refusal = model.Reasoned(model.FailedPrecondition, model.ReasonFenced, 0, "fenced")
 	}
 	switch words[0] {
-	case "named":
-	case "later":
-		s.now = s.now.Add(2 * time.Minute)
 	case "pull", "next":
 		s.pull(words)
 	case "gets":

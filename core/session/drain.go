@@ -12,7 +12,7 @@ type drain struct {
 }
 
 // Drain says that the driver starts no more messages, and will Leave after the running ones. The consumer stops
-// pulling, and from cluster version 6 its other messages and its idle partitions go to other members. It needs
+// pulling, and its other messages and its idle partitions go to other members. It needs
 // ConsumerConfig.Handover.
 func (c *Consumer) Drain(now model.Mono, running []Delivery) {
 	if c.drain != nil {

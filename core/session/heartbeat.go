@@ -102,7 +102,7 @@ func (c *Consumer) beaten(now model.Mono, result call.ClientResult, err *model.E
 	r, ok := result.(*call.MemberHeartbeatResult)
 	switch {
 	case !ok:
-	case r.Assignment == nil: // the cluster version is below 5
+	case r.Assignment == nil: // from a node of release 0.7.0 whose catalog lags
 		c.confirm(c.cfg.SessionTimeout)
 	case wasPlain || r.Assignment.ValidFor <= 0:
 		// The response does not say that all leases still hold.

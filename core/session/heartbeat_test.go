@@ -36,7 +36,7 @@ func TestAPullEndsTheBackoffOfHeartbeats(t *testing.T) {
 			beat, _ := polled[*call.MemberHeartbeat](t, c, now)
 			c.Done(now, beat, nil, err)
 		}
-		c.Done(now, pull, &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}, nil)
+		c.Done(now, pull, orderedPull(2, 0), nil)
 		if at := c.beatReady(); at > now {
 			t.Errorf("after %s, the messages wait %v for a heartbeat", err.Reason, at.Sub(now))
 		}
@@ -47,7 +47,7 @@ func TestNothingStartsWithoutAConfirmedSession(t *testing.T) {
 	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Handover: true})
 	now := model.Mono(time.Hour)
 	pull, _ := polled[*call.Pull](t, c, now)
-	c.Done(now, pull, &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(0)}}, nil)
+	c.Done(now, pull, orderedPull(2, 0), nil)
 	beat, _ := polled[*call.MemberHeartbeat](t, c, now)
 	ds := c.Take(0)
 	assignment := &call.Assignment{Generation: 2, ValidFor: 10 * time.Second,
@@ -61,49 +61,6 @@ func TestNothingStartsWithoutAConfirmedSession(t *testing.T) {
 	c.Processed(end, ds[0])
 	if got := c.Start(end, &ds[1]); got != Postponed {
 		t.Fatalf("admission %d after the session timeout", got)
-	}
-}
-
-func TestARepetitionWaitsForTheOutcomeOfItsAck(t *testing.T) {
-	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Handover: true})
-	now := model.Mono(time.Hour)
-	deliver := func(id uint64, g model.Generation) {
-		c.Done(now, id, &call.PullResult{Member: "a", Generation: g, Ranges: []call.PulledRange{handful(0)}}, nil)
-	}
-	// next returns the ID of the pull among the requests that are due, and notes that of an ack.
-	var ack uint64
-	next := func() (pull uint64) {
-		now = now.Add(time.Second)
-		for _, send := range c.Poll(now) {
-			switch send.Call.(type) {
-			case *call.Pull:
-				pull = send.ID
-			case *call.Ack:
-				ack = send.ID
-			}
-		}
-		return pull
-	}
-	deliver(next(), 2)
-	ds := c.Take(0)
-	for _, d := range ds {
-		c.Processed(now, d)
-	}
-
-	// A new coordinator starts at the cursor, and another partition has raised the generation.
-	deliver(next(), 3)
-	older := next()
-	if c.Buffered() != 0 {
-		t.Fatal("the messages are repeated while their ack is under way")
-	}
-	c.Done(now, ack, &call.AckCallResult{Results: []call.AckResult{{Partition: ds[0].Partition, Cursor: 5}}}, nil)
-	deliver(older, 3)
-	if c.Buffered() != 0 {
-		t.Fatal("a pull from before the ack's response repeats the messages")
-	}
-	deliver(next(), 4)
-	if c.Buffered() != len(ds) {
-		t.Fatalf("%d messages after a seek; want %d", c.Buffered(), len(ds))
 	}
 }
 

@@ -34,7 +34,7 @@ func TestHeartbeatExtendsLeases(t *testing.T) {
 	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MaxBuffered: 5})
 	now := model.Mono(time.Hour)
 	id, _ := polled[*call.Pull](t, c, now)
-	c.Done(now, id, &call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(10)}}, nil)
+	c.Done(now, id, orderedPull(2, 10), nil)
 	now = now.Add(4 * time.Second)
 	id, beat := polled[*call.ExtendLease](t, c, now)
 	if len(beat.Offsets) != 1 || beat.Offsets[0].Offset != 14 || beat.Generation != 2 {

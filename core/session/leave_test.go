@@ -9,7 +9,7 @@ import (
 )
 
 func TestConsumerLeavesAfterALostObject(t *testing.T) {
-	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true})
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a"})
 	now := model.Mono(1)
 	c.Done(now, c.Poll(now)[0].ID, nil, model.Reasoned(model.DataLoss, model.ReasonObjectLost, 0, "object is missing"))
 	if c.Err() == nil {

@@ -137,7 +137,5 @@ func (c *Consumer) discard(a *aheadPull) {
 	if r, ok := c.Decode(a.result).(*decodedPull); a.err == nil && ok && r.Declined {
 		return
 	}
-	if c.restart = true; a.err != nil && judge(a.err) == open {
-		c.mayHaveStray = true
-	}
+	c.restart = true
 }

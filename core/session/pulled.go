@@ -64,8 +64,6 @@ func (c *Consumer) pulled(now model.Mono, result call.ClientResult, err *model.E
 	case judge(err) == final:
 		c.fatal = err
 		c.Drop()
-	case judge(err) == open:
-		c.mayHaveStray = true
 	}
 }
 

@@ -23,7 +23,7 @@ func keyed(from model.Offset, attempt uint32, keys string) call.PulledRange {
 
 // byKey is a consumer where keys are kept in order, and what gives it messages.
 func byKey(t *testing.T) (c *Consumer, gave func(now model.Mono, id, delivery uint64, rs ...call.PulledRange)) {
-	c = NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, Shared: true,
+	c = NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", Shared: true,
 		KeyOrdered: true, AckInterval: -1})
 	return c, func(now model.Mono, id, delivery uint64, rs ...call.PulledRange) {
 		t.Helper()
@@ -129,7 +129,7 @@ func TestALeaseThatEndedTakesTheKeyAlong(t *testing.T) {
 // In mode ordered a message dealt before a nack of an earlier one counts no more, even
 // when it has come again; nor does one dealt before a seek.
 func TestWhatWasDealtBeforeANackOrASeek(t *testing.T) {
-	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", MemberIsNew: true, AckInterval: -1})
+	c := NewConsumer(ConsumerConfig{Subscription: "orders/mail", Member: "a", AckInterval: -1})
 	now := model.Mono(time.Hour)
 	gave := func(g model.Generation, from model.Offset) []Delivery {
 		c.Poll(now) // a pull is under way, if it was not

@@ -12,7 +12,6 @@ import (
 // all pending messages to the new topic's partitions.
 
 // suggestsRecreation reports whether a batch's error may come from another topic with the same name.
-// Released nodes ignore the ID. They only notice a missing partition, or answer SEQUENCE_UNKNOWN.
 func suggestsRecreation(err *model.Error) bool {
 	lacksPartition := err.Code == model.InvalidArgument && err.Field == "partition"
 	return err.Code == model.NotFound || lacksPartition
@@ -67,7 +66,7 @@ func (p *Producer) switchTopic() {
 				p.waiting = append(p.waiting, m)
 			}
 		}
-		// A released node may have stored this epoch's sequences in the new topic.
+		// The sequences begin at 0 again, which needs a new epoch.
 		*q = partition{number: q.number, identity: q.identity, window: p.cfg.InFlight, resetting: !p.cfg.NoProducer}
 		p.settle(q)
 	}

@@ -195,10 +195,8 @@ func TestNoAckPassesAnUnprocessedMessage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const messages = 16
 		co := newCoordinator(t, messages, rapid.IntRange(0, messages).Draw(t, "second partition"))
-		co.states = rapid.Bool().Draw(t, "states")
 		co.overlaps = rapid.Bool().Draw(t, "overlaps")
 		r := newReplayRig(co, ConsumerConfig{
-			// A member with a fixed name expects pulls of an earlier process.
 			Member:      rapid.SampledFrom([]model.MemberID{"m1", ""}).Draw(t, "member"),
 			MaxMessages: rapid.Uint32Range(1, 8).Draw(t, "pull size"),
 			MaxBuffered: 24,

@@ -11,7 +11,7 @@ import (
 
 // runningScript returns a consumer that has taken 0:0-4 and 1:0, and has started 0:0.
 func runningScript(t *testing.T) *deliveryScript {
-	cfg := ConsumerConfig{Subscription: "t/s", Member: "m", MemberIsNew: true, Handover: true, MaxBuffered: 12}
+	cfg := ConsumerConfig{Subscription: "t/s", Member: "m", Handover: true, MaxBuffered: 12}
 	s := &deliveryScript{t: t, c: NewConsumer(cfg), open: map[reflect.Type]Send{}, taken: map[string]Delivery{}}
 	for _, s.line = range []string{"pull 1 2 0:0-4/2/0 1:0-0/2/0", "gets 0:0-4 1:0-0", "assign 2 0/2 1/2"} {
 		s.poll()

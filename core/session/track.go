@@ -69,7 +69,7 @@ func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, er
 			c.arriveShared(now, r, ds)
 		}
 	} else {
-		c.receiveOrdered(now, decoded)
+		c.receiveOrdered(decoded)
 	}
 	// What was skipped is told until the next pull confirms it: an answer is
 	// received once per sequence, so it is noted once.
@@ -231,7 +231,6 @@ func (c *Consumer) ackedOne(a *acking, err *model.Error) (again bool) {
 	t := a.track
 	switch {
 	case err == nil || c.givesUpAck():
-		t.ackedAtPull = c.pulls
 	case judge(err) != final:
 		return true
 	case err.Reason == model.ReasonFenced:
@@ -240,7 +239,6 @@ func (c *Consumer) ackedOne(a *acking, err *model.Error) (again bool) {
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.
 		c.resetTrack(t)
-		t.awaitsRestart = true
 		c.restart = true
 	}
 	if t.upTo == a.upTo && t.generated == a.generation {

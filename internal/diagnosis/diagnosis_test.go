@@ -170,7 +170,7 @@ func TestCauses(t *testing.T) {
 		}, Paused, true, "paused 60m ago by ops"},
 		"unavailable": {func(s *sample) { s.Partitions[0].Err = model.Errorf(model.Unavailable, "no leader") }, Blocked, true,
 			"Partition 0 is unavailable: no leader."},
-		"cluster version 5": {func(s *sample) { s.Description.Health = call.Health{} }, Unknown, false, "cluster version 6"},
+		"no health": {func(s *sample) { s.Description.Health = call.Health{} }, Unknown, false, "no details"},
 	} {
 		s := newSample()
 		c.stage(s)
@@ -187,7 +187,7 @@ func TestABlockedPushIsAnAlarm(t *testing.T) {
 		"idle":            func(s *sample) { s.p.Lag = 0 },
 		"unattended":      func(s *sample) { s.Description.Members = nil },
 		"paused":          func(s *sample) { s.Description.Health.Pause.Paused = true },
-		"version 5":       func(s *sample) { s.Description.Health = call.Health{} },
+		"no health":       func(s *sample) { s.Description.Health = call.Health{} },
 	} {
 		s := newSample()
 		s.Subscription.Settings.Push.URL = "http://h"

@@ -27,7 +27,7 @@ func OfGroup(d *call.GroupDescription) Diagnosis {
 	}
 	g := group{d}
 	if !d.Health.Known() {
-		return judge([]finder{g.unavailable}, []finder{g.beforeUpgrade, g.unmeasured, g.ok})
+		return judge([]finder{g.unavailable}, []finder{g.unknown, g.unmeasured, g.ok})
 	}
 	return judge([]finder{g.unavailable, g.unreadable, g.stopped, g.fallingBehind, g.lost},
 		[]finder{g.lateCommit, g.noConsumer, g.behind, g.unmeasured, g.ok})
@@ -482,13 +482,13 @@ func (g group) unmeasured() *Diagnosis {
 	return nil
 }
 
-func (g group) beforeUpgrade() *Diagnosis {
+func (g group) unknown() *Diagnosis {
 	if g.lag() == 0 {
 		return nil
 	}
 	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + FormatMessages(g.lag()) + "; a full diagnosis needs cluster version 6.",
-		Advice:  "Upgrade all nodes, and run `tapedeck cluster upgrade`."}
+		Summary: "The lag is " + FormatMessages(g.lag()) + "; the coordinator has reported no details.",
+		Advice:  adviceWithoutHealth}
 }
 
 func (g group) ok() *Diagnosis {

@@ -103,8 +103,8 @@ func TestOfGroup(t *testing.T) {
 		}, TooSlow, true, "so it does not catch up"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
 			"could not be read"},
-		{"an old cluster", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,
-			"needs cluster version 6"},
+		{"no health", func(d *description, _ *partition) { d.Health = call.GroupHealth{} }, Unknown, false,
+			"no details"},
 	} {
 		d := stuckGroup()
 		c.change(d, &d.Partitions[0])

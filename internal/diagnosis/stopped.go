@@ -132,7 +132,7 @@ func (s *subject) standstill(p *call.SubscriptionPartition) (lasted, allowed tim
 	return lasted, s.stuckAfter
 }
 
-// sinceProgress falls back on the time without any change before cluster version 7.
+// sinceProgress falls back on the time without any change where the coordinator reports no progress.
 func sinceProgress(p *call.SubscriptionPartition) time.Duration {
 	return max(p.Progress.StoppedFor, p.Health.IdleFor)
 }

@@ -239,13 +239,16 @@ var limitAdvice = map[string]string{
 	"isolation":         "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
 }
 
+// adviceWithoutHealth is for a coordinator of release 0.7.0, which reports no health while its catalog lags.
+const adviceWithoutHealth = "Ask again when its node has caught up with the cluster."
+
 func (s *subject) unknown() *Diagnosis {
 	if s.backlog == 0 {
 		return nil
 	}
 	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + s.formatBacklog(s.backlog) + "; a full diagnosis needs cluster version 6.",
-		Advice:  "Upgrade all nodes, and run `tapedeck cluster upgrade`."}
+		Summary: "The lag is " + s.formatBacklog(s.backlog) + "; the coordinator has reported no details.",
+		Advice:  adviceWithoutHealth}
 }
 
 func (s *subject) ok() *Diagnosis {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -73,8 +72,6 @@ type Batch struct {
 	// Oldest says that the producer has the outcome of all its earlier batches; see Position.Rewinds. A partition
 	// that has forgotten the producer then accepts any sequence, as in Kafka.
 	Oldest bool
-	// Extended says that a message has a form that nodes before cluster version 4 would not convert back.
-	Extended bool
 	// Padded says that a record has a varint that is longer than it has to be. Java's consumer may refuse it.
 	Padded bool
 	// RecordsBytes is the size of the records after decompression.
@@ -145,7 +142,7 @@ func DecodeBatch(data []byte, decompress Decompress) (*Batch, *Error) {
 	if len(d.rest) > 0 {
 		return nil, Errorf(InvalidRecord, "%d bytes follow the batch's last record", len(d.rest))
 	}
-	b.Extended, b.Padded = d.extended, d.padded
+	b.Padded = d.padded
 	b.RecordsBytes, b.encoded, b.maxTimestamp = len(body), data, d.maxTimestamp
 	return b, nil
 }
@@ -196,13 +193,6 @@ func (b *Batch) Publish(topic string, partition model.Partition, c batch.Compres
 	if cap(v) > 2*len(v) { // the log would keep the room for the uncompressed records
 		v = v.Clone()
 	}
-	publish := &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true,
+	return &call.PublishBatch{Topic: topic, Partition: partition, Batch: v, Verified: true,
 		Times: batch.TimesOf(b.Messages), Start: b.Oldest}
-	if c == batch.Kafka {
-		publish.Needs = compat.Feature{Name: "storing a Kafka batch as it is", Since: compat.V4}
-	}
-	if b.Extended {
-		publish.Needs = compat.Feature{Name: "a record with more than 32 KiB of key or encoded headers", Since: compat.V4}
-	}
-	return publish
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
@@ -93,10 +92,6 @@ func TestLargeRecordsRoundTripWithinTheLimit(t *testing.T) {
 		roundTrip(t, data, b)
 		if b.Messages[0].Check("message", (len(data)-headerBytes)*3/4) == nil {
 			t.Errorf("record %d passes a limit that it exceeds", i)
-		}
-		isLarge := len(data) > maxAttributeValueBytes
-		if needs := b.Publish("t", 0, batch.None, nil).Needs; (needs.Since == compat.V4) != isLarge {
-			t.Errorf("record %d of %d bytes needs %+v", i, len(data), needs)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -64,9 +63,6 @@ func (b *Brokers) Listed() (listed []call.BrokerStatus) {
 func (b *Brokers) Leader(t *call.TopicRouting, index int) (id, epoch int32) {
 	p := &t.Partitions[index]
 	epoch = EpochsOf(t.ID, p.KafkaLeader.Epoch).Current
-	if b.routing.ClusterVersion < compat.V4 { // the cluster can roll back to a release without epochs
-		epoch = NoEpoch
-	}
 	recorded, hasListener := b.ByNode[p.KafkaLeader.Node]
 	// Without a metadata quorum the record cannot change. Most clients follow a new leader without a new epoch.
 	isStuck := b.routing.Isolated && !recorded.Reachable

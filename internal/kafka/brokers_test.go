@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -13,23 +12,21 @@ func TestNamedLeader(t *testing.T) {
 	recorded := func(node model.NodeID) model.KafkaLeader { return model.KafkaLeader{Node: node, Epoch: 9} }
 	for _, c := range []struct {
 		name      string
-		version   compat.Version
 		isolated  bool
 		partition call.PartitionRouting
 		want      string // the leader, its epoch and the number of listed brokers
 	}{
-		{"version 3 has no epochs", compat.V3, false, call.PartitionRouting{Leader: "n2"}, "2 -1 2"},
-		{"version 4 has the topic's", compat.V4, false, call.PartitionRouting{Leader: "n2"}, "2 7 2"},
-		{"a failed leader without a record", compat.V4, false,
+		{"no record has the topic's epoch", false, call.PartitionRouting{Leader: "n2"}, "2 7 2"},
+		{"a failed leader without a record", false,
 			call.PartitionRouting{Leader: "down", Replicas: []model.NodeID{"down", "n2"}}, "2 7 2"},
-		{"the record wins", compat.V5, false, call.PartitionRouting{Leader: "n2", KafkaLeader: recorded("n1")}, "1 9 2"},
-		{"an unreachable leader is listed", compat.V5, false,
+		{"the record wins", false, call.PartitionRouting{Leader: "n2", KafkaLeader: recorded("n1")}, "1 9 2"},
+		{"an unreachable leader is listed", false,
 			call.PartitionRouting{Leader: "n2", KafkaLeader: recorded("down")}, "3 9 3"},
-		{"no metadata quorum", compat.V5, true, call.PartitionRouting{Leader: "n2", KafkaLeader: recorded("down")}, "2 9 3"},
-		{"a withdrawn listener", compat.V5, false, call.PartitionRouting{KafkaLeader: recorded("gone")}, "-1 -1 2"},
-		{"no quorum", compat.V5, false, call.PartitionRouting{Offline: true, KafkaLeader: recorded("n1")}, "-1 -1 2"},
+		{"no metadata quorum", true, call.PartitionRouting{Leader: "n2", KafkaLeader: recorded("down")}, "2 9 3"},
+		{"a withdrawn listener", false, call.PartitionRouting{KafkaLeader: recorded("gone")}, "-1 -1 2"},
+		{"no quorum", false, call.PartitionRouting{Offline: true, KafkaLeader: recorded("n1")}, "-1 -1 2"},
 	} {
-		routing := &call.GetRoutingResult{ClusterVersion: c.version, Isolated: c.isolated,
+		routing := &call.GetRoutingResult{Isolated: c.isolated,
 			Topics: []call.TopicRouting{{ID: 7, Partitions: []call.PartitionRouting{c.partition}}}}
 		for i, node := range []model.NodeID{"n1", "n2", "down"} {
 			routing.Brokers = append(routing.Brokers,

@@ -2,13 +2,11 @@ package kafka
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -110,7 +108,7 @@ func (p *ConfigPlan) ChangesNothing(t *model.Topic) bool {
 
 // PlanConfig returns the plan for changes that name each key once, or an error that names a key. For a creation,
 // t has only its replication factor.
-func PlanConfig(t *model.Topic, changes []ConfigChange, version compat.Version) (*ConfigPlan, *Error) {
+func PlanConfig(t *model.Topic, changes []ConfigChange) (*ConfigPlan, *Error) {
 	set, remove, err := resolve(t, changes)
 	if err != nil {
 		return nil, err
@@ -131,13 +129,10 @@ func PlanConfig(t *model.Topic, changes []ConfigChange, version compat.Version) 
 		apply(findKey(l.Key), l.Value)
 	}
 	if t.Settings.LocalRetentionTime == 0 && request.LocalRetentionTime == model.NoLocalRetention {
-		request.LocalRetentionTime = 0 // there is nothing to remove, so the request works at cluster version 3
+		request.LocalRetentionTime = 0 // there is nothing to remove
 	}
 	if t.Settings.TimestampType == 0 && request.TimestampType == model.CreateTime {
-		request.TimestampType = 0 // likewise before cluster version 5
-	}
-	if request.TimestampType != 0 && version < compat.V5 {
-		return nil, needsUpgrade("message.timestamp.type="+request.TimestampType.String(), compat.V5)
+		request.TimestampType = 0 // it is the default already
 	}
 
 	result := &model.Topic{Settings: after.TopicSettings, Cleanup: after.cleanup,
@@ -145,19 +140,9 @@ func PlanConfig(t *model.Topic, changes []ConfigChange, version compat.Version) 
 	if err := cmp.Or(checkSupport(t, result, set), checkCombination(result)); err != nil {
 		return nil, err
 	}
-	plan := &ConfigPlan{Settings: request.TopicSettings,
-		Options: call.Options{Cleanup: cleanupChange(t.Cleanup, request.cleanup)}}
-	if canStore := version >= compat.V4; canStore {
-		plan.Options.KafkaConfig = set
-		plan.Options.RemoveKafkaConfig = storedKeys(t, remove)
-	} else {
-		if err := checkUnstored(request, set); err != nil {
-			return nil, err
-		}
-		result.KafkaConfig = nil
-	}
-	plan.Result = DescribeConfig(result)
-	return plan, nil
+	options := call.Options{Cleanup: cleanupChange(t.Cleanup, request.cleanup), KafkaConfig: set,
+		RemoveKafkaConfig: storedKeys(t, remove)}
+	return &ConfigPlan{Settings: request.TopicSettings, Options: options, Result: DescribeConfig(result)}, nil
 }
 
 func storedKeys(t *model.Topic, names []string) (stored []string) {
@@ -192,26 +177,6 @@ func checkCombination(t *model.Topic) *Error {
 		return Errorf(InvalidConfig, "local.retention.ms must be at most retention.ms")
 	}
 	return nil
-}
-
-// checkUnstored refuses what would be lost before cluster version 4.
-func checkUnstored(request topicSettings, set model.Labels) *Error {
-	if request.LocalRetentionTime == model.NoLocalRetention {
-		return needsUpgrade("removing local.retention.ms", compat.V4)
-	}
-	for _, l := range set {
-		key := findKey(l.Key)
-		isMet := key.metUnstored != nil && key.metUnstored(l.Value)
-		if key.set == nil && l.Value != key.byDefault && !isMet {
-			return needsUpgrade(fmt.Sprintf("%s=%.100s", l.Key, l.Value), compat.V4)
-		}
-	}
-	return nil
-}
-
-func needsUpgrade(what string, version compat.Version) *Error {
-	return Errorf(InvalidConfig,
-		"%s needs cluster version %d; install this release on every node, then run: tapedeck cluster upgrade", what, version)
 }
 
 // cleanupChange returns the settings in asked that differ from the current ones, so that a topic gets no

@@ -31,9 +31,6 @@ type configKey struct {
 	// supports says whether Tapedeck can honor a value; nil: always. advice names the values that it can honor.
 	supports func(s topicSettings, value string) bool
 	advice   string
-	// metUnstored says whether a key without effect is accepted before cluster version 4, which cannot store it.
-	// nil: only its default is.
-	metUnstored func(value string) bool
 }
 
 const (
@@ -50,8 +47,6 @@ const (
 	anyTimestampDoc  = noEffect + "which accepts every timestamp."
 	anyTimestampHint = maxLong + ", because Tapedeck accepts every timestamp"
 
-	// streamsSegmentBytes is the segment.bytes of every repartition topic that Kafka Streams creates.
-	streamsSegmentBytes = 50 << 20
 	// maxDecompressedBytes is the size of Java's largest array.
 	maxDecompressedBytes = math.MaxInt32 - 8
 )
@@ -82,8 +77,8 @@ var configKeys = []configKey{
 	{name: "file.delete.delay.ms", syntax: longFrom(0), byDefault: "60000", synonym: "log.segment.delete.delay.ms",
 		doc: fileDoc},
 	{name: "flush.messages", syntax: longFrom(1), byDefault: maxLong, synonym: "log.flush.interval.messages",
-		doc: flushDoc, metUnstored: atLeast(1)},
-	{name: "flush.ms", syntax: longFrom(0), byDefault: maxLong, doc: flushDoc, metUnstored: atLeast(0)},
+		doc: flushDoc},
+	{name: "flush.ms", syntax: longFrom(0), byDefault: maxLong, doc: flushDoc},
 	{name: "follower.replication.throttled.replicas", syntax: replicaList, doc: throttleDoc},
 	{name: "index.interval.bytes", syntax: intFrom(0), byDefault: "4096", synonym: "log.index.interval.bytes",
 		doc: fileDoc},
@@ -135,7 +130,7 @@ var configKeys = []configKey{
 		doc:      noEffect + "where a majority of the replicas acknowledges every write.",
 		get:      func(s topicSettings) string { return decimal(quorum(s)) },
 		supports: func(s topicSettings, value string) bool { return numberOf(value) <= quorum(s) },
-		advice:   "at most a majority of the replicas", metUnstored: atLeast(1)},
+		advice:   "at most a majority of the replicas"},
 	{name: "preallocate", syntax: boolean, byDefault: "false", synonym: "log.preallocate", doc: fileDoc},
 	{name: "remote.copy.lag.bytes", syntax: longFrom(-1), byDefault: "-1", synonym: "log.remote.copy.lag.bytes",
 		doc: tieringDoc},
@@ -153,12 +148,11 @@ var configKeys = []configKey{
 		get: func(s topicSettings) string { return retentionText(retentionTime(s)) },
 		set: func(s *topicSettings, value string) { s.RetentionTime = retentionOf(value) }},
 	{name: "segment.bytes", syntax: intFrom(1 << 20), byDefault: "1073741824", synonym: "log.segment.bytes",
-		doc: segmentDoc, metUnstored: atLeast(streamsSegmentBytes)},
+		doc: segmentDoc},
 	{name: "segment.index.bytes", syntax: intFrom(4), byDefault: "10485760", synonym: "log.index.size.max.bytes",
 		doc: fileDoc},
 	{name: "segment.jitter.ms", syntax: longFrom(0), byDefault: "0", doc: segmentDoc},
-	{name: "segment.ms", syntax: longFrom(1), byDefault: "604800000", doc: segmentDoc,
-		metUnstored: atLeast(time.Hour.Milliseconds())},
+	{name: "segment.ms", syntax: longFrom(1), byDefault: "604800000", doc: segmentDoc},
 	{name: "unclean.leader.election.enable", syntax: boolean, byDefault: "false",
 		synonym: "unclean.leader.election.enable", doc: noEffect + "which never elects a replica that lacks records.",
 		supports: only("false"), advice: "false"},
@@ -177,10 +171,6 @@ func findKey(name string) *configKey {
 
 func only(supported string) func(topicSettings, string) bool {
 	return func(_ topicSettings, value string) bool { return value == supported }
-}
-
-func atLeast(least int64) func(string) bool {
-	return func(value string) bool { return numberOf(value) >= least }
 }
 
 func quorum(s topicSettings) int64 { return int64(s.Replicas/2 + 1) }

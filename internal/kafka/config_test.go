@@ -5,22 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // plan takes the keys to set as "key=value;key=value", for a topic with three replicas.
-func plan(t model.Topic, configs string, canStore bool) (*ConfigPlan, *Error) {
+func plan(t model.Topic, configs string) (*ConfigPlan, *Error) {
 	var changes []ConfigChange
 	for config := range strings.SplitSeq(configs, ";") {
 		name, value, _ := strings.Cut(config, "=")
 		changes = append(changes, ConfigChange{Name: name, Value: value})
 	}
 	t.Settings.Replicas = 3
-	if !canStore {
-		return PlanConfig(&t, changes, compat.V3)
-	}
-	return PlanConfig(&t, changes, compat.V4)
+	return PlanConfig(&t, changes)
 }
 
 func TestEveryKeyAcceptsItsDefault(t *testing.T) {
@@ -31,10 +27,8 @@ func TestEveryKeyAcceptsItsDefault(t *testing.T) {
 		if e.Source != DefaultSource || strings.HasPrefix(e.Doc, noEffect) != (findKey(e.Name).set == nil) {
 			t.Errorf("a new topic has %+v", e)
 		}
-		for _, canStore := range []bool{false, true} {
-			if _, err := plan(model.Topic{}, e.Name+"="+e.Value, canStore); err != nil {
-				t.Error(err)
-			}
+		if _, err := plan(model.Topic{}, e.Name+"="+e.Value); err != nil {
+			t.Error(err)
 		}
 	}
 }
@@ -49,7 +43,7 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 		"min.cleanable.dirty.ratio=.5f": "0.5", "message.format.version=2.8-IV1": "2.8-IV1",
 		"leader.replication.throttled.replicas=0:1, 1:2": "0:1,1:2",
 	} {
-		p, err := plan(model.Topic{}, config, true)
+		p, err := plan(model.Topic{}, config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,32 +60,17 @@ func TestRefusalsNameTheKey(t *testing.T) {
 		"min.cleanable.dirty.ratio=", "min.cleanable.dirty.ratio=1.1", "leader.replication.throttled.replicas=*,0:1",
 		"message.format.version=\xff", "message.format.version=" + strings.Repeat("1", 1025),
 		"min.insync.replicas=3", "max.message.bytes=1023", "max.message.bytes=10485761", "local.retention.ms=-1",
-		"message.timestamp.type=LogAppendTime", "message.timestamp.after.max.ms=1", "max.decompressed.message.bytes=9",
+		"message.timestamp.type=Now", "message.timestamp.after.max.ms=1", "max.decompressed.message.bytes=9",
 		"unclean.leader.election.enable=true", "max.compaction.lag.ms=4;min.compaction.lag.ms=5",
 	} {
 		name, _, _ := strings.Cut(configs, "=")
-		_, err := plan(model.Topic{}, configs, true)
+		_, err := plan(model.Topic{}, configs)
 		if err == nil || err.Code != InvalidConfig || !strings.Contains(err.Message, name) {
 			t.Errorf("%.50s: got %v", configs, err)
 		}
 	}
 	limited := model.Topic{KafkaConfig: model.Labels{{Key: "max.decompressed.message.bytes", Value: "2000000"}}}
-	if _, err := plan(limited, "max.message.bytes=3000000", true); err == nil {
+	if _, err := plan(limited, "max.message.bytes=3000000"); err == nil {
 		t.Error("a change broke the value of another key")
-	}
-}
-
-func TestClusterVersion3StoresNothing(t *testing.T) {
-	p, err := plan(model.Topic{},
-		"segment.bytes=52428800;flush.ms=9;min.insync.replicas=1;retention.ms=-1;local.retention.ms=-2", false)
-	if err != nil || p.Options.KafkaConfig != nil ||
-		p.Settings != (model.TopicSettings{RetentionTime: model.RetentionForever}) {
-		t.Errorf("got %+v, %v", p, err)
-	}
-	tiered := model.Topic{Settings: model.TopicSettings{LocalRetentionTime: model.DefaultRetention}}
-	for _, config := range []string{"segment.ms=600000", "compression.type=zstd", "local.retention.ms=-2"} {
-		if _, err := plan(tiered, config, false); err == nil || !strings.Contains(err.Message, "cluster version 4") {
-			t.Errorf("%s: got %v", config, err)
-		}
 	}
 }

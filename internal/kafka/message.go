@@ -28,7 +28,7 @@ import (
 //
 // NAME and V are unpadded URL-safe base64. Attributes that no item names follow the listed headers.
 //
-// parts exists from cluster version 4 on. It is the last item, and the parts have all items for headers. A part
+// parts is the last item, and the parts have all items for headers. A part
 // that continues the last item of the previous one starts with "more:". A record with a long key also has parts,
 // if only 0, because that exempts its message from the limit on keys. Package batch knows some items too.
 const ExtrasAttribute = batch.TombstoneAttribute
@@ -78,8 +78,7 @@ func indexOf(attributes []batch.Attribute, name string) int {
 	return slices.IndexFunc(attributes, func(a batch.Attribute) bool { return a.Name == name })
 }
 
-// toMessage reports whether the message has parts.
-func (r *record) toMessage(m *batch.Message) (extended bool) {
+func (r *record) toMessage(m *batch.Message) {
 	*m = batch.Message{Key: r.key, Payload: r.value}
 	var extras []string
 	if r.value == nil {
@@ -101,8 +100,8 @@ func (r *record) toMessage(m *batch.Message) (extended bool) {
 	for _, item := range extras {
 		size += len(item) + 1
 	}
-	extended = size > maxAttributeValueBytes || len(r.key) > model.MaxKeyBytes
-	if extended {
+	needsParts := size > maxAttributeValueBytes || len(r.key) > model.MaxKeyBytes
+	if needsParts {
 		parts := splitList(list)
 		m.Attributes = append(m.Attributes, parts...)
 		list = []byte("parts:" + strconv.Itoa(len(parts)))
@@ -113,7 +112,6 @@ func (r *record) toMessage(m *batch.Message) (extended bool) {
 	if len(extras) > 0 {
 		m.Attributes = append(m.Attributes, batch.Attribute{Name: ExtrasAttribute, Value: strings.Join(extras, ",")})
 	}
-	return extended
 }
 
 // convertHeaders sets the attributes, and reports whether they tell everything about the headers.

@@ -42,7 +42,6 @@ type recordDecoder struct {
 	baseTimestamp int64
 	headerCount   int // of all records so far
 	malformed     bool
-	extended      bool  // see Batch.Extended
 	padded        bool  // a varint is longer than it has to be
 	maxTimestamp  int64 // of the records so far
 	offsetDelta   int64 // of the last record
@@ -105,9 +104,7 @@ func (d *recordDecoder) next(index int, m *batch.Message) *Error {
 	if d.headerCount > maxBatchHeaders {
 		return Errorf(MessageTooLarge, "the batch has more than %d headers", maxBatchHeaders)
 	}
-	if r.toMessage(m) {
-		d.extended = true
-	}
+	r.toMessage(m)
 	return nil
 }
 

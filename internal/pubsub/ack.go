@@ -182,11 +182,8 @@ func (g *leaseGroup) request(sub *subscription) call.Client {
 		Offsets: g.offsets, Deliveries: g.deliveries, Extension: time.Duration(g.seconds) * time.Second}
 	switch {
 	case g.seconds == acknowledged:
-		ack := &call.Ack{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets}
-		if sub.allowsBuffered() { // other leases with key order would accept no late ack at all
-			ack.Deliveries = g.deliveries
-		}
-		return ack
+		return &call.Ack{Subscription: sub.Ref(), Member: ackMember, Generation: g.generation, Offsets: g.offsets,
+			Deliveries: g.deliveries}
 	case sub.exactlyOnce():
 		return (*call.ChangeLeases)(&change)
 	case g.seconds == 0:

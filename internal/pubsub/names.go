@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -102,15 +101,12 @@ func (s *server) resolveSubscription(ctx context.Context, name string) (*subscri
 	if err != nil {
 		return nil, err
 	}
-	return &subscription{found.Subscription, found.ClusterVersion}, nil
+	return &subscription{found.Subscription}, nil
 }
 
 // subscription is what the delivery methods know of one.
 type subscription struct {
 	model.Subscription
-	clusterVersion compat.Version
 }
-
-func (s *subscription) allowsBuffered() bool { return s.clusterVersion >= compat.V6 }
 
 func (s *subscription) exactlyOnce() bool { return s.Settings.ExactlyOnce == model.On }

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -39,7 +38,7 @@ func convertPush(config *pubsubpb.PushConfig, current model.Push) (model.Push, e
 			"must be an http:// or https:// URL of at most %d ASCII characters, without spaces or a fragment",
 			model.MaxPushURLBytes)
 	case p.URL == "" && current.URL == "":
-		return model.Push{}, nil // also works before cluster version 3
+		return model.Push{}, nil // there is nothing to remove
 	case p.URL == "":
 		return model.Push{URL: model.NoPush}, nil
 	case config.GetNoWrapper().GetWriteMetadata():
@@ -59,7 +58,7 @@ func updateOf(found *call.LookupResult, settings model.SubscriptionSettings) *ca
 	return &call.UpdateSubscription{
 		Subscription:     found.Subscription.Ref(),
 		Settings:         settings,
-		KeepPushSettings: settings.Push.URL == model.NoPush && found.ClusterVersion >= compat.V6,
+		KeepPushSettings: settings.Push.URL == model.NoPush,
 	}
 }
 

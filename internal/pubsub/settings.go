@@ -59,7 +59,7 @@ func (c *subscriptionChange) convert(sub *pubsubpb.Subscription, fields fieldSet
 		}
 		err = c.setAckDeadline(cmp.Or(sub.GetAckDeadlineSeconds(), byDefault))
 	}
-	// An unchanged false sets nothing, so it needs no cluster version.
+	// An unchanged false sets nothing.
 	if wanted("enable_exactly_once_delivery") && sub.GetEnableExactlyOnceDelivery() {
 		c.settings.ExactlyOnce = model.On
 	} else if wanted("enable_exactly_once_delivery") && c.wasExactlyOnce {

@@ -25,9 +25,9 @@ type streamMember struct {
 	stream uint64 // see call.Buffered
 }
 
-func newStreamMember(clientID string, sub *subscription) streamMember {
-	// Without buffered leases, a new stream could continue a key whose earlier messages were lost with the old one.
-	if clientID == "" || !sub.allowsBuffered() {
+func newStreamMember(clientID string) streamMember {
+	// Without an ID, a stream cannot be matched with the earlier ones of its client.
+	if clientID == "" {
 		return streamMember{name: randomMember("stream"), sequence: 1}
 	}
 	hash := sha256.Sum256([]byte(clientID))

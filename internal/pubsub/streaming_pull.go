@@ -99,7 +99,7 @@ func (p *pullStream) open(ctx context.Context) error {
 		return err
 	}
 	p.subscription.Store(sub)
-	p.member = newStreamMember(p.first.GetClientId(), sub)
+	p.member = newStreamMember(p.first.GetClientId())
 	if err := checkLeaseSeconds("stream_ack_deadline_seconds", 1, p.first.GetStreamAckDeadlineSeconds()); err != nil {
 		return err
 	}
@@ -160,9 +160,7 @@ func (p *pullStream) deliver(ctx context.Context) error {
 	if current, err := s.resolveSubscription(ctx, name); err == nil && current.ID == sub.ID {
 		p.subscription.Store(current)
 	}
-	if call.RenewsUnread(p.member.stream, sub.clusterVersion) {
-		p.unextended.add(p.member.name, result.Delivery)
-	}
+	p.unextended.add(p.member.name, result.Delivery)
 	if err = p.send(&pubsubpb.StreamingPullResponse{ReceivedMessages: messages}); err == nil {
 		p.unsent = nil
 	}

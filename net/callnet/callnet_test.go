@@ -139,7 +139,7 @@ func TestAConnectionClosedMeanwhileIsNotUsed(t *testing.T) {
 	}
 }
 
-// Nodes of earlier releases know nothing of frames, and some proxies let no upgrade through.
+// Some proxies let no upgrade through.
 func TestWithoutAnUpgradeCallsGoByHTTP(t *testing.T) {
 	s := serve(t)
 	asked := 0

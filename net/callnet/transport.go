@@ -29,7 +29,7 @@ const (
 	keepAlive       = 15 * time.Second
 )
 
-// errRefused says that calls go by HTTP to this node: it is of an earlier release, or behind a proxy.
+// errRefused says that calls go by HTTP to this node: it is behind a proxy.
 var errRefused = errors.New("no upgrade")
 
 // Transport makes the unary calls of one node's clients. It is a connect.Transport.

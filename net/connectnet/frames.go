@@ -48,8 +48,7 @@ const (
 	refusalBytes = 1 << 10
 )
 
-// errNoFrames says that the peer, of an earlier release or behind a proxy, does
-// not let a connection be upgraded.
+// errNoFrames says that a proxy in front of the peer does not let a connection be upgraded.
 var errNoFrames = errors.New("the peer does not accept connection upgrades")
 
 // frames opens a connection for frames and sends until it breaks. opened is

@@ -46,7 +46,7 @@ export class Cluster {
   readonly #processes = new Map<string, ChildProcess>();
   #flags: (id: string) => string[] = () => [];
 
-  /** `nodeBinary` selects an earlier release, such as bin/tapedeck-v1. */
+  /** `nodeBinary` selects another release, such as bin/tapedeck-v7. */
   constructor(readonly nodeBinary = binary) {}
 
   get urls(): string[] {

@@ -23,8 +23,8 @@ interface Stored {
 interface Settings {
   keyOrdered?: boolean;
   maxAttempts?: number;
-  /** The broker has a cluster version below 7. */
-  isOld?: boolean;
+  /** Assignments have no flags, as from a node of release 0.7.0 whose catalog lags. */
+  omitsFlags?: boolean;
 }
 
 /** Serves one member a shared subscription of one partition, without backoff or expiry, and without a network. */
@@ -64,7 +64,7 @@ export class FakeBroker {
   }
 
   get connection(): Connection {
-    const { keyOrdered, maxAttempts, isOld } = this.#settings;
+    const { keyOrdered, maxAttempts, omitsFlags } = this.#settings;
     // The session is long, so that its own heartbeats would come too late for a pause.
     const validFor = { seconds: 60n };
     const settings = create(GetSubscriptionResponseSchema, {
@@ -76,7 +76,7 @@ export class FakeBroker {
       maxDeliveryAttempts: maxAttempts,
     });
     const assign = async (): Promise<object> => {
-      const flags = isOld ? {} : { paused: this.#isPaused, acceptsUnstarted: true };
+      const flags = omitsFlags ? {} : { paused: this.#isPaused, acceptsUnstarted: true };
       return { assignment: create(AssignmentSchema, { generation: 1n, validFor, ...flags }) };
     };
     const connection = {

@@ -4,19 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync"
 
-	"github.com/cespare/xxhash/v2"
-
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/wire"
 )
-
-// maxDisks limits the data directory ids that a client remembers.
-const maxDisks = 4096
 
 // Error reports that an address was not used.
 type Error struct {
@@ -33,9 +25,8 @@ func (e *Error) Error() string { return e.Message }
 type Cluster struct {
 	pinned bool // id comes from the configuration
 
-	mu    sync.RWMutex
-	id    string // empty while unknown
-	disks map[uint64]bool
+	mu sync.RWMutex
+	id string // empty while unknown
 
 	recovery uint64 // the highest model.RecoveryHeader
 }
@@ -43,7 +34,7 @@ type Cluster struct {
 // NewCluster returns the cluster with the given id. If id is empty, the first
 // configured address that responds decides.
 func NewCluster(id string) (*Cluster, error) {
-	c := &Cluster{pinned: id != "", disks: map[uint64]bool{}}
+	c := &Cluster{pinned: id != ""}
 	if c.pinned {
 		number, err := strconv.ParseUint(id, 16, 64)
 		if c.id = model.FormatClusterID(number); err != nil || len(id) != len(c.id) {
@@ -62,26 +53,14 @@ func (c *Cluster) ID() string {
 
 // report is a node's response to the identity request.
 type report struct {
-	id    string                 // empty from release 40f2275
-	nodes []*tapedeckv1.NodeInfo // those with a known data directory, by name
+	id string // empty from a node that has no cluster yet
 	// opaque means that the server does not offer GetCluster. It may be a proxy
 	// that allows only some calls, or a test double.
 	opaque bool
 	header http.Header
 }
 
-func (r report) empty() bool { return r.id == "" && len(r.nodes) == 0 }
-
-// foundingID computes the id that release 40f2275 gives a cluster created by these
-// nodes. It is the real id until a node is added, removed or wiped.
-func (r report) foundingID() string {
-	var c wire.Codec
-	for _, n := range r.nodes {
-		wire.String(&c, &n.Id)
-		wire.Uint(&c, &n.Disk)
-	}
-	return model.FormatClusterID(xxhash.Sum64(c.Buf))
-}
+func (r report) empty() bool { return r.id == "" }
 
 // admit decides whether the node at address may get requests, and learns from its report.
 func (c *Cluster) admit(address string, configured bool, r report) *Error {
@@ -90,31 +69,17 @@ func (c *Cluster) admit(address string, configured bool, r report) *Error {
 	refuse := func(mismatch bool, format string, args ...any) *Error {
 		return &Error{Mismatch: mismatch, Message: address + " " + fmt.Sprintf(format, args...)}
 	}
-	undecided := c.id == "" && len(c.disks) == 0
+	undecided := c.id == ""
 	switch {
 	case undecided && (configured || r.empty()):
 	case r.empty() && r.opaque && configured && !c.pinned:
 	case r.empty():
 		return refuse(false, "does not report a cluster")
-	case c.id != "" && r.id != "":
-		if c.id != r.id {
-			return refuse(true, "belongs to cluster %.32s, not to cluster %s", r.id, c.id)
-		}
-	case slices.ContainsFunc(r.nodes, func(n *tapedeckv1.NodeInfo) bool { return c.disks[n.GetDisk()] }):
-	case c.id == r.foundingID():
-	case undecided || len(r.nodes) == 0:
+	case undecided:
 		return refuse(false, "cannot be matched to this client's cluster")
-	case len(c.disks) == 0:
-		return refuse(true, "runs a release without cluster ids, and its nodes are not those that created cluster %s", c.id)
-	default:
-		return refuse(true, "belongs to a different cluster than the one this client first connected to")
+	case c.id != r.id:
+		return refuse(true, "belongs to cluster %.32s, not to cluster %s", r.id, c.id)
 	}
 	c.id = cmp.Or(c.id, r.id)
-	if len(c.disks) > maxDisks && len(r.nodes) > 0 {
-		clear(c.disks)
-	}
-	for _, n := range r.nodes {
-		c.disks[n.GetDisk()] = true
-	}
 	return nil
 }

@@ -4,8 +4,7 @@
 // guards one address. There are two checks:
 //
 //  1. Before the first request on a connection, the client asks the node for its
-//     identity. This also works with release 40f2275, which reports no cluster id but
-//     lists the random ids of its cluster's data directories.
+//     identity.
 //  2. Every request carries the cluster id, and the node rejects a mismatch. This
 //     also covers proxies that route one connection to several nodes.
 //

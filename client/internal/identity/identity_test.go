@@ -7,19 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 const idA, idB = "00000000000000aa", "00000000000000bb"
-
-func reportOf(id string, disks ...uint64) report {
-	r := report{id: id}
-	for _, disk := range disks {
-		r.nodes = append(r.nodes, &tapedeckv1.NodeInfo{Id: "n", Disk: disk})
-	}
-	return r
-}
 
 func TestAdmit(t *testing.T) {
 	opaque := report{opaque: true}
@@ -29,21 +20,14 @@ func TestAdmit(t *testing.T) {
 		configured  bool
 		want        string
 	}{
-		"same id":                    {"", reportOf(idA, 1), reportOf(idA, 2), false, "ok"},
-		"other id":                   {"", reportOf(idA, 1), reportOf(idB, 1), true, "mismatch"},
-		"old node, same cluster":     {"", reportOf(idA, 1, 2), reportOf("", 2, 3), false, "ok"},
-		"old node, other cluster":    {"", reportOf(idA, 1), reportOf("", 2), false, "mismatch"},
-		"old seed, same cluster":     {"", reportOf("", 1), reportOf(idA, 1), false, "ok"},
-		"old seed, other cluster":    {"", reportOf("", 1), reportOf(idB, 2), false, "mismatch"},
-		"old seed, stopping node":    {"", reportOf("", 1), reportOf(idA), false, "unknown"},
-		"wiped node":                 {"", reportOf(idA, 1), report{}, true, "unknown"},
-		"discovered node decides":    {"", opaque, reportOf(idB, 2), false, "unknown"},
-		"discovered server":          {"", reportOf(idA, 1), opaque, false, "unknown"},
-		"restrictive proxy":          {"", reportOf(idA, 1), opaque, true, "ok"},
+		"same id":                    {"", report{id: idA}, report{id: idA}, false, "ok"},
+		"other id":                   {"", report{id: idA}, report{id: idB}, true, "mismatch"},
+		"wiped node":                 {"", report{id: idA}, report{}, true, "unknown"},
+		"discovered node decides":    {"", opaque, report{id: idB}, false, "unknown"},
+		"discovered server":          {"", report{id: idA}, opaque, false, "unknown"},
+		"restrictive proxy":          {"", report{id: idA}, opaque, true, "ok"},
 		"pinned, restrictive proxy":  {idA, opaque, opaque, true, "unknown"},
-		"pinned, other old cluster":  {idA, opaque, reportOf("", 1), true, "mismatch"},
-		"pinned, same old cluster":   {reportOf("", 1).foundingID(), opaque, reportOf("", 1), true, "ok"},
-		"pinned, refusal is ignored": {idA, reportOf(idB, 1), reportOf("", 1), true, "mismatch"},
+		"pinned, refusal is ignored": {idA, report{id: idB}, report{id: idB}, true, "mismatch"},
 	} {
 		cluster, err := NewCluster(c.pin)
 		if err != nil {

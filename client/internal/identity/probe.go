@@ -20,34 +20,25 @@ import (
 )
 
 const (
-	// Without a quorum, release 40f2275 answers GetCluster only at the request's timeout.
-	// The timeout therefore starts short, and grows if the node is merely slow.
-	firstProbeTimeout = 250 * time.Millisecond
-	lastProbeTimeout  = 16 * time.Second
-	// maxReportBytes is large because release 40f2275 also lists every partition.
-	maxReportBytes = 64 << 20
+	probeTimeout   = 16 * time.Second
+	maxReportBytes = 1 << 20
 )
 
 // probe asks the node for its identity and returns an error unless it may get requests.
 func (e *Endpoint) probe(ctx context.Context, via *http.Client) error {
-	for timeout := firstProbeTimeout; ; timeout *= 4 {
-		status, r, err := e.requestReport(ctx, via, timeout)
-		switch {
-		case err != nil:
-			return err
-		case status == http.StatusGatewayTimeout && timeout < lastProbeTimeout:
-			continue
-		case r.id == "" && (status == http.StatusTooManyRequests || status >= http.StatusBadGateway):
-			return e.record(r, &Error{Message: fmt.Sprintf("%s is unavailable (HTTP %d)", e.host, status)})
-		}
-		refusal := e.cluster.admit(e.host, e.configured, r)
-		e.cluster.noteRecovery(r.header)
-		return e.record(r, refusal)
+	status, r, err := e.requestReport(ctx, via)
+	if err != nil {
+		return err
 	}
+	if r.id == "" && (status == http.StatusTooManyRequests || status >= http.StatusBadGateway) {
+		return e.record(r, &Error{Message: fmt.Sprintf("%s is unavailable (HTTP %d)", e.host, status)})
+	}
+	refusal := e.cluster.admit(e.host, e.configured, r)
+	e.cluster.noteRecovery(r.header)
+	return e.record(r, refusal)
 }
 
-func (e *Endpoint) requestReport(ctx context.Context, via *http.Client, timeout time.Duration,
-) (status int, r report, err error) {
+func (e *Endpoint) requestReport(ctx context.Context, via *http.Client) (status int, r report, err error) {
 	body, err := proto.Marshal(&tapedeckv1.GetClusterRequest{IdentityOnly: true})
 	if err != nil {
 		return 0, r, err
@@ -60,7 +51,7 @@ func (e *Endpoint) requestReport(ctx context.Context, via *http.Client, timeout 
 	req.Header = e.Header()
 	req.Header.Set("Content-Type", "application/proto")
 	req.Header.Set("Connect-Protocol-Version", "1")
-	req.Header.Set("Connect-Timeout-Ms", strconv.FormatInt(timeout.Milliseconds(), 10))
+	req.Header.Set("Connect-Timeout-Ms", strconv.FormatInt(probeTimeout.Milliseconds(), 10))
 	res, err := via.Do(req)
 	if err != nil {
 		return 0, r, err
@@ -74,11 +65,6 @@ func (e *Endpoint) requestReport(ctx context.Context, via *http.Client, timeout 
 	var view tapedeckv1.GetClusterResponse
 	if r.opaque = res.StatusCode != http.StatusOK || proto.Unmarshal(body, &view) != nil; !r.opaque {
 		r.id = cmp.Or(view.GetClusterId(), r.id)
-		for _, n := range view.GetNodes() {
-			if n.GetDisk() != 0 && (r.id != "" || len(view.GetGroups()) > 0) {
-				r.nodes = append(r.nodes, n)
-			}
-		}
 	}
 	return res.StatusCode, r, nil
 }

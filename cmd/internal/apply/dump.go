@@ -98,8 +98,7 @@ func (s *state) referToFiles(sub *subscription) (notes []string) {
 		sub.secretFile = base + ".secret"
 		notes = append(notes, fmt.Sprintf("save the push secret of %s in %s", sub.ref, sub.secretFile))
 	}
-	mayBeRestored := sub.Push.Restored || sub.isPushUncertain()
-	isPartial := mayBeRestored || !s.may(auth.Manage, sub.ref)
+	isPartial := sub.Push.Restored || !s.may(auth.Manage, sub.ref)
 	if url := string(sub.Push.URL); isPartial || redactURL(url) != url {
 		sub.Push.URL = ""
 		sub.urlFile = base + ".url"

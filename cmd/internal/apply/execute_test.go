@@ -121,18 +121,6 @@ func TestChangesWithAnUnknownOutcomeAreCounted(t *testing.T) {
 	wantError(t, plan.Execute(t.Context(), nil, nil), "after 0 of 1 changes, and 1 more may have been made; repeat")
 }
 
-func TestAnOlderNodeRefusesPushTheFirstTime(t *testing.T) {
-	t.Parallel()
-	admin := through(t, "SkipMessage", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotImplemented)
-		_, _ = w.Write([]byte(`{"code":"unimplemented"}`))
-	})
-	_, err := admin.plan("topics: [{name: t, replicas: 1}]\n" +
-		"subscriptions: [{name: t/s, mode: shared, push-url: 'http://127.0.0.1:1/a', push-secret-file: secret}]")
-	wantError(t, err, "a.yaml:2: comparing the push settings of t/s needs a node of release 0.6.0")
-}
-
 // respond returns a handler for through that always gives the same response.
 func respond(t *testing.T, m proto.Message) handler {
 	body, err := proto.Marshal(m)
@@ -148,11 +136,4 @@ func TestOmittedGroupsExplainADenial(t *testing.T) {
 	me := &tapedeckv1.WhoAmIResponse{AuthenticationEnabled: true, Principal: "oidc:x", GroupsOmitted: true}
 	_, err := through(t, "WhoAmI", respond(t, me)).plan("topics: [{name: t}]")
 	wantError(t, err, "has no permission on topic t", groupsOmittedText)
-}
-
-func TestAnOlderClusterVersionNamesTheUpgrade(t *testing.T) {
-	t.Parallel()
-	admin := through(t, "GetCluster", respond(t, &tapedeckv1.GetClusterResponse{ClusterVersion: 5}))
-	_, err := admin.plan("rules: [{principal: 'oidc-group:g', permissions: monitor}]")
-	wantError(t, err, "needs cluster version 6", "tapedeck cluster upgrade")
 }

@@ -101,17 +101,11 @@ func (p *planner) checkTopicExists(at source, name string) {
 
 // canComparePush records a mistake unless the cluster has shown enough of a subscription's push settings.
 func (p *planner) canComparePush(have *subscription, want declared[subscription]) bool {
-	switch {
-	case have.Push.URL == "" || want.spec.Push.URL == "":
-		return true
-	case !p.have.may(auth.Manage, have.ref):
+	isHidden := have.Push.URL != "" && want.spec.Push.URL != "" && !p.have.may(auth.Manage, have.ref)
+	if isHidden {
 		p.found.addf(want.at, "comparing the push settings of %s needs the manage permission", have.ref)
-	case have.isPushUncertain():
-		p.refuseOlderNode(want.at, have.ref)
-	default:
-		return true
 	}
-	return false
+	return !isHidden
 }
 
 // lacks returns the permissions that the caller needs and does not have to change a subscription, including

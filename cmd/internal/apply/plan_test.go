@@ -443,16 +443,6 @@ func TestOnlyTheOriginOfAURLIsShown(t *testing.T) {
 	}
 }
 
-func TestAnOlderNodeIsNotTakenToHaveTheSameSecret(t *testing.T) {
-	files, err := load(t, "subscriptions: [{name: t/s, mode: shared, push-url: 'http://h/a', push-secret-file: secret}]")
-	must(t, err)
-	have := subscriptionFromAPI(&tapedeckv1.Subscription{Topic: "t", Name: "s",
-		Push: &tapedeckv1.PushSettings{Url: "http://h/a", Signed: true}})
-	p := planner{have: &state{caller: caller{permissions: auth.Rules{{Permission: auth.Admin}}}}}
-	p.canComparePush(&have, files.subscriptions["t/s"])
-	wantError(t, p.found.err(), "a.yaml:1: comparing the push settings of t/s needs a node of release 0.6.0")
-}
-
 func TestExecutionStopsAtAFailure(t *testing.T) {
 	var made []string
 	change := func(name string, step int, err error) *Change {

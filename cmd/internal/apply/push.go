@@ -137,13 +137,6 @@ func (s *subscription) secretDifference(have *subscription) *Difference {
 	return nil
 }
 
-// isPushUncertain reports whether a node of an older release has left out something that could differ.
-func (s *subscription) isPushUncertain() bool { return s.isFromOlderNode && s.needsNewerNode() }
-
-// needsNewerNode reports whether comparing the push settings needs what only release 0.6.0 and later report: the
-// secret's digest, or that the URL is only what a backup keeps of it.
-func (s *subscription) needsNewerNode() bool { return s.signed || s.Push.URL == s.Push.URL.Origin() }
-
 func hasCode(err error, code connect.Code) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Code == code

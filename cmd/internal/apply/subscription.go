@@ -36,10 +36,9 @@ type subscription struct {
 	minRetention time.Duration
 
 	// These are known only of an existing push subscription.
-	id              model.SubscriptionID
-	secretDigest    []byte
-	pushPrincipal   string
-	isFromOlderNode bool
+	id            model.SubscriptionID
+	secretDigest  []byte
+	pushPrincipal string
 }
 
 var subscriptions = kind[subscription]{
@@ -228,7 +227,6 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 		s.id = model.SubscriptionID(in.GetSubscriptionId())
 		s.secretDigest = push.GetSigningSecretDigest()
 		s.pushPrincipal = push.GetPrincipal()
-		s.isFromOlderNode = push.Restored == nil
 	}
 	return s
 }

@@ -80,7 +80,7 @@ func noteMissingToken(ctx context.Context, std *cli.Stdio, cl *client.Client, pr
 
 // hiddenTopics returns a function that reports whether the caller's permissions hide a topic from lists.
 func hiddenTopics(ctx context.Context, cl *client.Client) func(topic string) bool {
-	me, _ := cl.WhoAmI(ctx) // fails on release 40f2275, which hides nothing
+	me, _ := cl.WhoAmI(ctx) // after an error, no topic counts as hidden
 	var rules auth.Rules
 	for _, r := range me.GetRules() {
 		if permission := auth.Permission(r.GetPermission()); !permission.IsKafka() {

@@ -14,7 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file formats the diagnosis of a subscription or a consumer group. It is nil from releases before 0.6.0.
+// This file formats the diagnosis of a subscription or a consumer group.
 
 // causeText names the cause, and says whether it is an alarm.
 func causeText(d *tapedeckv1.Diagnosis) string {

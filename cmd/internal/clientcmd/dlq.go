@@ -11,13 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect/v2"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -63,7 +60,7 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	if err != nil {
 		return err
 	}
-	// An older node has no totals, and its letters are listed in their order.
+	// Without the totals, the letters are listed in their order.
 	totals, _ := cl.GetRedriveState(ctx, &tapedeckv1.GetRedriveStateRequest{Topic: c.Topic})
 	// Passed letters are the older ones, and must leave room for those that wait.
 	roomForPassed := c.Max - int(min(uint64(c.Max), totals.GetWaiting()))
@@ -183,36 +180,7 @@ func (c *dlqListCmd) passed(ctx context.Context, cl *client.Client, letters []*c
 		req.Positions = append(req.Positions, &tapedeckv1.LetterPosition{Partition: m.Partition, Offset: m.Offset})
 	}
 	state, err := cl.GetRedriveState(ctx, req)
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != connect.CodeUnimplemented {
-		return state.GetPassed(), err
-	}
-	cursors, err := c.cursors(ctx, cl)
-	passed := make([]bool, len(letters))
-	for i, m := range letters {
-		passed[i] = m.Offset < cursors[m.Partition]
-	}
-	return passed, err
-}
-
-// cursors returns the progress of redrives as earlier releases record it, by partition.
-func (c *dlqListCmd) cursors(ctx context.Context, cl *client.Client) (map[uint32]uint64, error) {
-	ref := c.Topic + "/" + call.RedriveSubscription
-	s, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})
-	var e *client.Error
-	if errors.As(err, &e) && e.Code == connect.CodeNotFound {
-		return nil, nil // nobody has sent any back
-	} else if err != nil {
-		return nil, fmt.Errorf("get redrive progress: %w", err)
-	}
-	passed := map[uint32]uint64{}
-	for _, x := range s.GetPartitions() {
-		if x.GetError() != nil {
-			return nil, fmt.Errorf("get progress of %s in partition %d: %s; try again", ref, x.GetPartition(),
-				x.GetError().GetMessage())
-		}
-		passed[x.GetPartition()] = x.GetCursor()
-	}
-	return passed, nil
+	return state.GetPassed(), err
 }
 
 // origin is topic/partition@offset.
@@ -390,17 +358,6 @@ func deadLetterSources(ctx context.Context, cl *client.Client, topic string) (fu
 		return nil, err
 	}
 	sources := t.GetDeadLetterSources()
-	if len(sources) == 0 { // the node may run a release without that field
-		subscriptions, err := cl.ListSubscriptions(ctx, "")
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range subscriptions {
-			if s.GetDeadLetterTopic() == topic {
-				sources = append(sources, s.GetTopic())
-			}
-		}
-	}
 	hidden := hiddenTopics(ctx, cl)
 	return func(source string) bool { return slices.Contains(sources, source) || hidden(source) }, nil
 }

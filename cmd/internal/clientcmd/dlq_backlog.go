@@ -54,7 +54,7 @@ func lossText(b *tapedeckv1.DeadLetterBacklog) string {
 
 // warnOfLostLetters prints a topic's past and coming losses, and returns the number of the past ones.
 func warnOfLostLetters(ctx context.Context, cl *client.Client, std *cli.Stdio, topic string) uint64 {
-	// An error leaves the state empty: the command has done its work, and an older node counts no losses.
+	// An error leaves the state empty: the command has done its work.
 	state, _ := cl.GetRedriveState(ctx, &tapedeckv1.GetRedriveStateRequest{Topic: topic})
 	b := state.GetBacklog()
 	if b.GetLost() > 0 {

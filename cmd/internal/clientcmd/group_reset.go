@@ -58,7 +58,7 @@ func (c *groupResetCmd) allowNewGroup(ctx context.Context, cl *client.Client, st
 		return nil
 	}
 	refusal := fmt.Errorf("%w\n  to create the group, add --create", suggestGroup(ctx, cl, c.Group, notFound))
-	if c.DryRun { // it changes nothing, and earlier releases let it succeed
+	if c.DryRun { // it changes nothing, so it succeeds
 		std.Notef("warning: %v", refusal)
 		return nil
 	}

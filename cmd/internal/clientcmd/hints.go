@@ -30,8 +30,7 @@ func (f *Flags) explain(err error) error {
 	if wrongPort := f.explainKafkaPort(e); wrongPort != nil {
 		return wrongPort
 	}
-	isOlderNode := e.Code == connect.CodeUnimplemented // it has responded
-	if e.Reason == client.ReasonNotSent && !isOlderNode {
+	if e.Reason == client.ReasonNotSent {
 		return fmt.Errorf("cannot reach a node at %s (%w)\n  start a local cluster with: tapedeck dev\n"+
 			"  or set --server or TAPEDECK_SERVER to the address of a running node", strings.Join(f.Server, ", "), err)
 	}

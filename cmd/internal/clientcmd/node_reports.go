@@ -23,7 +23,6 @@ func addNodeReports(ctx context.Context, cl *client.Client, view viewFunc, s *ta
 	slots := make(chan struct{}, maxParallelViews)
 	for _, n := range s.GetNodes() {
 		if n.GetId() == s.GetSelf() {
-			n.ObjectStoreUnusable = s.GetObjectStoreUnusable() // releases up to 0.6.0 set only this one
 			continue
 		}
 		if !n.GetReachable() && n.GetSignOfLife() == "" {

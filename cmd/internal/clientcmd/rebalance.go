@@ -197,7 +197,7 @@ func shareText(bytes, capacity uint64) string {
 	return fmt.Sprintf("%s (%.0f%%)", cli.Size(bytes), 100*float64(bytes)/float64(capacity))
 }
 
-// diskShares returns the shares by node. It returns none without a quorum, and before cluster version 5.
+// diskShares returns the shares by node. It returns none without a quorum.
 func diskShares(ctx context.Context, cl *client.Client) map[string]*tapedeckv1.DiskShare {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -228,7 +228,7 @@ func blockerNotes(ctx context.Context, std *cli.Stdio, cl *client.Client, node s
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		plan, _ := cl.GetRebalance(ctx) // cluster version 1 has no plan
+		plan, _ := cl.GetRebalance(ctx) // the next poll asks again
 		if why := firstBlocker(plan, node); why != "" && why != last {
 			last = why
 			std.Notef("%s", why)

@@ -123,8 +123,7 @@ type redriveReport struct {
 	targets    map[string]uint64
 	warnings   []string // without repeats
 	// skippedBelow is, by partition, the offset after the last skipped letter. It is nil for named letters.
-	skippedBelow  map[uint32]uint64
-	passedSkipped bool // a node before release 0.7.0 has passed skipped letters
+	skippedBelow map[uint32]uint64
 }
 
 type skippedLetters struct {
@@ -158,7 +157,6 @@ func (r *redriveReport) add(resp *tapedeckv1.RedriveResponse) {
 		}
 		r.count++
 		r.progressed = time.Now()
-		r.passedSkipped = r.passedSkipped || resp.GetNextOffset() == 0
 		reason := letter.GetReason()
 		if r.skipped[reason] == nil && len(r.skipped) >= maxListed {
 			reason = "other reasons"
@@ -191,7 +189,7 @@ func (r *redriveReport) skippedError(topic string) error {
 		return nil
 	}
 	advice := "they still wait; fix the cause or choose a topic with --to and redrive again, or run: tapedeck dlq dismiss"
-	if isNamed := r.skippedBelow == nil; isNamed || r.passedSkipped {
+	if isNamed := r.skippedBelow == nil; isNamed {
 		advice = "fix the cause or choose a topic with --to, then run: tapedeck dlq redrive"
 	}
 	return fmt.Errorf("%s republished, %d skipped and left in %s:%s\n  %s %s PARTITION/OFFSET",

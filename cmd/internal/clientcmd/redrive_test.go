@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -16,12 +15,5 @@ func TestAResumedRedriveCountsASkippedLetterOnce(t *testing.T) {
 	r.add(resp)
 	if r.count != 1 || !r.progressed.IsZero() {
 		t.Errorf("%d skipped, last progress at %v", r.count, r.progressed)
-	}
-
-	// An older node has no next offset, and passes what it skips.
-	r.add(&tapedeckv1.RedriveResponse{Skipped: []*tapedeckv1.SkippedLetter{{Partition: 1, Reason: "large"}}})
-	text := r.skippedError("dead").Error()
-	if !strings.Contains(text, "2 skipped") || strings.Contains(text, "still wait") {
-		t.Error(text)
 	}
 }

@@ -32,10 +32,8 @@ func (c *clusterIDCmd) run(ctx context.Context, cl *client.Client, p *printer) e
 		return err
 	case view.GetClusterId() != "":
 		return p.value(map[string]any{"clusterId": view.GetClusterId()}, "%s", view.GetClusterId())
-	case len(view.GetGroups()) == 0:
-		return fmt.Errorf("node %s has not joined a cluster yet", view.GetSelf())
 	}
-	return fmt.Errorf("node %s runs a release that does not report the cluster ID; upgrade it first", view.GetSelf())
+	return fmt.Errorf("node %s has not joined a cluster yet", view.GetSelf())
 }
 
 // viewTimeout limits a request to a node's own address, which may lead nowhere from here.

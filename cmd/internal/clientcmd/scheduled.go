@@ -214,8 +214,7 @@ func (c *scheduledCancelCmd) cancelLost(ctx context.Context, cl *client.Client) 
 		}
 		if len(page.GetLostIds()) == 0 {
 			if len(canceled) == 0 && page.GetProblem() != "" {
-				err = fmt.Errorf("the broker lists no lost messages (that needs cluster version 4), but reports: %s",
-					page.GetProblem())
+				err = fmt.Errorf("the broker lists no lost messages, but reports: %s", page.GetProblem())
 			}
 			return canceled, err
 		}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"connectrpc.com/connect/v2"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 )
@@ -26,7 +24,7 @@ func (c *clusterUpgradeCmd) run(ctx context.Context, cl *client.Client, p *print
 		return fmt.Errorf("%s\n  check the progress with: tapedeck cluster version", err.Error())
 	}
 	if err != nil {
-		return explainOldNode(ctx, cl, err)
+		return err
 	}
 	return p.proto(r, func() error {
 		from, to := r.GetPreviousVersion(), r.GetVersion()
@@ -41,19 +39,6 @@ func (c *clusterUpgradeCmd) run(ctx context.Context, cl *client.Client, p *print
 	})
 }
 
-// explainOldNode replaces the error of a node whose release has no UpgradeCluster method.
-func explainOldNode(ctx context.Context, cl *client.Client, err error) error {
-	var e *client.Error
-	if !errors.As(err, &e) || e.Code != connect.CodeUnimplemented && e.Code != connect.CodeNotFound {
-		return err
-	}
-	name := "the contacted node"
-	if s, err := cl.GetCluster(ctx); err == nil && s.GetClusterVersion() == 0 {
-		name = "node " + s.GetSelf()
-	}
-	return fmt.Errorf("cannot upgrade: %s supports only version 1 (install the newer release); no node was changed", name)
-}
-
 type clusterVersionCmd struct{ Flags }
 
 // run shows the cluster version and each node's versions.
@@ -63,8 +48,7 @@ func (c *clusterVersionCmd) run(ctx context.Context, cl *client.Client, p *print
 		return err
 	}
 	if s.GetClusterVersion() == 0 {
-		return fmt.Errorf("node %s cannot report versions: it runs release 0.1.0 "+
-			"or has not joined a cluster yet; set --server to an upgraded node", s.GetSelf())
+		return fmt.Errorf("node %s has not joined a cluster yet; set --server to another node", s.GetSelf())
 	}
 	s.Groups = nil
 	err = p.proto(s, func() error {

@@ -39,8 +39,9 @@ type nativeConsumer struct {
 }
 
 func (in *incident) newNativeConsumer(name string, concurrency int) *nativeConsumer {
+	in.rand.IntN(2) // without this draw, every seed of the incidents would change
 	return &nativeConsumer{in: in, concurrency: concurrency, session: session.NewConsumer(session.ConsumerConfig{
-		Subscription: sub, Member: model.MemberID(name), MemberIsNew: in.rand.IntN(2) == 0,
+		Subscription: sub, Member: model.MemberID(name),
 		Seed: in.rand.Uint64(), Wait: time.Second,
 		Shared: in.settings.Mode == model.ModeShared, KeyOrdered: in.settings.KeyOrdered,
 		MaxBuffered: random.Pick(in.rand, 20, 2000), Concurrency: concurrency, Handover: true,

@@ -68,7 +68,6 @@ func (r *progressRun) newWorker(cfg progress.MemberConfig, slowdown int) *worker
 	w.session = session.NewConsumer(session.ConsumerConfig{
 		Subscription:   sub,
 		Member:         cfg.ID,
-		MemberIsNew:    true,
 		Seed:           r.rand.Uint64(),
 		Shared:         s.Mode == model.ModeShared,
 		KeyOrdered:     s.KeyOrdered,

@@ -36,7 +36,6 @@ import { Scheduler, type ScheduledMessage } from "./schedule.js";
 import { seek, type SeekOptions, type SeekTarget } from "./seek.js";
 import { Subscriber } from "./subscriber.js";
 import { Tail } from "./tail.js";
-import { explainUnknownRange } from "./version.js";
 
 export interface FetchOptions {
   partition: number;
@@ -67,7 +66,7 @@ export interface SkipOptions {
   discard?: boolean;
   /**
    * Also skips the partition's later messages up to and including this offset, at most 10,000. Those that are already
-   * acknowledged are passed over. Needs cluster version 7.
+   * acknowledged are passed over.
    */
   through?: bigint;
   signal?: AbortSignal;
@@ -121,7 +120,7 @@ export class Client {
 
   /**
    * Stores up to 10,000 messages, all or none, until they are due, and returns their IDs.
-   * Retries create no duplicates. It needs cluster version 3.
+   * Retries create no duplicates.
    */
   schedule(
     topic: string,
@@ -134,7 +133,7 @@ export class Client {
 
   /**
    * Has the broker republish the dead letters that wait in a topic, each exactly once. After an
-   * interruption, a new call continues with the rest. It needs cluster version 3.
+   * interruption, a new call continues with the rest.
    */
   redrive(topic: string, options?: RedriveOptions): Promise<RedriveResult> {
     return redrive(this.#connection, topic, options);
@@ -155,7 +154,7 @@ export class Client {
 
   /**
    * Stops new deliveries. Consumers can finish the messages that they hold, and failures use no attempts.
-   * Like `resume` and `skip`, it needs the manage permission and cluster version 6.
+   * Like `resume` and `skip`, it needs the manage permission.
    */
   async pause(subscription: string, options: PauseOptions = {}): Promise<PauseSubscriptionResponse> {
     checkFields(options, { owner: "pause", fields: ["durationMs", "signal"] });
@@ -182,11 +181,7 @@ export class Client {
     const { partition, offset } = message;
     const { discard, through, signal } = options;
     const messages = through === undefined ? { offset } : { range: { firstOffset: offset, lastOffset: through } };
-    try {
-      return await this.#delivery.skipMessage({ subscription, partition, discard, ...messages }, { signal });
-    } catch (error) {
-      throw through === undefined ? error : explainUnknownRange(error);
-    }
+    return this.#delivery.skipMessage({ subscription, partition, discard, ...messages }, { signal });
   }
 
   /** Reads one partition without a subscription. */
@@ -220,9 +215,7 @@ export class Client {
     const { partitions } = await this.admin.getTopic({ topic, ...at }, options);
     return partitions.map(({ error, offsetAtTime }) => {
       if (error) throw TapedeckError.fromStatus(error);
-      if (offsetAtTime === undefined)
-        throw new TapedeckError(Code.Unimplemented, "this node's release cannot look up offsets by time");
-      return offsetAtTime;
+      return offsetAtTime!; // a partition has one or the other
     });
   }
 }

@@ -9,7 +9,6 @@ import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
 import { checkRequest } from "./request.js";
 import { withOwnSignal } from "./signal.js";
 import { forStream, onDataKey, withProgress } from "./stream.js";
-import { explainMissingService, releaseCheck } from "./version.js";
 
 // A retry with less time can time out on a healthy leader. That does not replace an earlier attempt's reason.
 const shortAttemptMs = 1000;
@@ -79,18 +78,10 @@ export class Connection {
   /** Returns a unary transport that sends each request once. It leaves a frozen node if the caller can repeat it. */
   #unary(canRepeat: (method: string) => boolean): Transport["unary"] {
     return (method, callerSignal, limitMs, header, input, context) => {
-      const send = async (node: Node, headers: Headers, { signal, timeoutMs }: Attempt) => {
-        const toError = (cause: unknown) => transportError(node.url, cause);
-        const checkRelease = releaseCheck(method, input);
-        if (checkRelease) {
-          const began = performance.now();
-          await checkRelease(node.transport, { signal, timeoutMs, headers }, toError);
-          timeoutMs &&= Math.max(1, Math.ceil(timeoutMs - (performance.now() - began)));
-        }
-        return node.transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
-          throw explainMissingService(method, toError(cause));
+      const send = async (node: Node, headers: Headers, { signal, timeoutMs }: Attempt) =>
+        node.transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
+          throw transportError(node.url, cause);
         });
-      };
       const isWatched = this.#nodes.length > 1 && canRepeat(method.name);
       return this.#attempt(header, { signal: callerSignal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) => {
         const request = (signal?: AbortSignal) => send(node, headers, { signal, timeoutMs });
@@ -210,10 +201,6 @@ export class Connection {
       ({ url, failedAt }) => url.split("/")[2] === address && performance.now() - failedAt > 30_000,
     );
     if (index >= 0) this.#current = index;
-  }
-
-  get serverCount(): number {
-    return this.#nodes.length;
   }
 
   /** The index of the server that gets the next request. */

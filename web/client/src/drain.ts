@@ -1,8 +1,8 @@
 import type { Lease, Leases } from "./leases.js";
 
 /**
- * The state of a member that starts no more messages, and leaves after its running handlers. From cluster version 6,
- * its heartbeats pass its idle partitions, or in shared mode its unstarted messages, to other members.
+ * The state of a member that starts no more messages, and leaves after its running handlers.
+ * Its heartbeats pass its idle partitions, or in shared mode its unstarted messages, to other members.
  */
 export class Drain {
   readonly #leases: Leases;

@@ -32,14 +32,8 @@ export interface Position {
   fence: bigint;
   /** The end of what was accepted under this fence. Each message below it is held, or its ack is queued or done. */
   received: bigint;
-  /** The generation of the last response that was accepted. */
-  generation: bigint;
   /** The sequence of the last nack, until the pulls restart. */
   nackSequence: bigint;
-  /** For clusters below version 6: the number of the latest pull when an ack last succeeded. */
-  ackedAtPull: number;
-  /** For those clusters too: messages were dropped since the pulls last began at the cursors. */
-  awaitsRestart: boolean;
 }
 
 interface Partition extends Position {
@@ -80,10 +74,6 @@ export class Leases {
     });
   }
 
-  holdsAny(partition: number): boolean {
-    return this.#partition(partition).held.size > 0;
-  }
-
   position(partition: number): Position {
     return this.#partition(partition);
   }
@@ -98,8 +88,6 @@ export class Leases {
     const partition = this.#partition(message.partition);
     if (generation < partition.fence) return false;
     if (this.ordering === "partition") {
-      partition.generation = generation;
-      partition.awaitsRestart = false;
       if (message.offset < partition.received) return false;
       partition.received = message.offset + 1n;
     } else {
@@ -162,7 +150,6 @@ export class Leases {
   releaseFrom({ message, group }: Lease): Lease[] {
     const partition = this.#partition(message.partition);
     partition.received = message.offset;
-    partition.awaitsRestart = true;
     return this.#releaseIf(partition, (other) => other.group === group && other.message.offset >= message.offset);
   }
 
@@ -210,10 +197,7 @@ export class Leases {
         held: new Map(),
         fence: 0n,
         received: 0n,
-        generation: 0n,
         nackSequence: 0n,
-        ackedAtPull: 0,
-        awaitsRestart: false,
       };
       this.#partitions.set(number, partition);
     }

@@ -83,10 +83,7 @@ export class Member {
   #pullResponses = 0;
   #generation = 0n;
   #pullSentAt: number | undefined;
-  readonly #pulls = new PullSequence(this.leases, this.ownership, {
-    hasAcks: (partition) => this.#hasAcks(partition),
-    hasNacks: (partition) => this.#hasNacks(partition),
-  });
+  readonly #pulls = new PullSequence(this.leases, this.ownership, (partition) => this.#hasNacks(partition));
   /** A newer process uses the member name, so this one must neither renew nor end the session. */
   #replaced = false;
   readonly #acks = new AckQueue();
@@ -129,8 +126,6 @@ export class Member {
         const { batchSize = 1 } = handlers;
         this.#keyFlow = new KeyFlowControl(this.leases, concurrency, batchSize, this.#maxMessages, this.#maxBytes);
       }
-      // An earlier process with this name may have left a pull in flight.
-      if (this.#options.member) this.#pulls.expectStray();
       this.#spawn(this.#stopAll, (signal) => this.#ackLoop(signal));
       this.#spawn(this.#stopAll, (signal) => this.#nackLoop(signal));
       this.#spawn(this.#stopAll, (signal) => this.#heartbeatLoop(signal));
@@ -462,8 +457,6 @@ export class Member {
       this.#pulls.restart = true; // an abandoned pull arrived late
     } else if (!error.retryable) {
       throw error;
-    } else if (error.outcomeUnknown) {
-      this.#pulls.expectStray();
     }
     this.#reportError(error);
   }
@@ -536,8 +529,7 @@ export class Member {
       for (const error of new Set(errors.values())) this.#reportError(error);
       for (const lease of batch) {
         const error = errors.get(lease.message.partition);
-        if (!error) this.#pulls.noteAck(lease.message.partition);
-        else if (!error.retryable) this.#refusedAcks.set(lease, error);
+        if (error && !error.retryable) this.#refusedAcks.set(lease, error);
       }
       const stalled = this.#acks.settle(
         batch.filter(({ message }) => !errors.get(message.partition)?.retryable),
@@ -755,7 +747,7 @@ export class Member {
       return TapedeckError.from(cause);
     }
     if (this.#replaced) return undefined;
-    // Clusters below version 5 send no assignment.
+    // A node of release 0.7.0 sends no assignment while its catalog lags.
     if (assignment) {
       this.#checkSubscription(assignment.generation);
       this.ownership.assign(assignment, heartbeat);

@@ -82,11 +82,6 @@ export class Ownership {
     this.needsHeartbeat = true;
   }
 
-  /** The generation of the last assignment, or 0. */
-  get generation(): bigint {
-    return this.#generation;
-  }
-
   /** Precedes the messages of an ordered partition. */
   expect(number: number): void {
     // The last assignment did not have this partition, so only a later generation can have brought it.

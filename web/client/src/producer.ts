@@ -55,10 +55,7 @@ interface Flush {
 const maxRequests = 16;
 const topicRefreshMs = 10_000;
 
-/**
- * Reports whether an error may come from another topic with the same name. Released nodes ignore the
- * request's topic ID. They only notice a missing partition or an unknown producer.
- */
+/** Reports whether an error may come from another topic with the same name. */
 function suggestsRecreation({ code, field, reason }: TapedeckError): boolean {
   return code === Code.NotFound || field === "partition" || reason === "SEQUENCE_UNKNOWN";
 }
@@ -250,7 +247,7 @@ export class Producer {
     if (partitions.some(({ sender }) => sender)) return;
     this.#topic = this.#recreated;
     this.#recreated = undefined;
-    // A released node may have stored this epoch's sequences in the new topic.
+    // The sequences begin at 0 again, which needs a new epoch.
     for (const partition of partitions) partition.needsEpoch = true;
     const messages = partitions.flatMap(({ queue }) => queue.splice(0)).sort((a, b) => a.number - b.number);
     for (const message of messages) {

@@ -12,7 +12,7 @@ export function withProxyErrors(url: string, custom: typeof fetch | undefined): 
   return async (input, init) => {
     const response = await (custom ?? fetch)(input, init);
     if (response.status === 200 || response.headers.has(clusterIdHeader)) return response;
-    // The first release, and a node that has no cluster yet, do not send that header.
+    // A node that has no cluster yet does not send that header.
     const body = await response.text();
     if (!isConnectError(body)) throw proxyError(url, response.status);
     return new Response(body, response);

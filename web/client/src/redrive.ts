@@ -12,8 +12,8 @@ export interface RedriveOptions {
   /** Republishes only this message, even if a redrive has passed it. */
   message?: { partition: number; offset: bigint };
   /**
-   * Leaves the messages that cannot be republished waiting, so the next redrive tries them again. Without it, and on a
-   * node before release 0.7.0, they count as dismissed.
+   * Leaves the messages that cannot be republished waiting, so the next redrive tries them again. Without it, they
+   * count as dismissed.
    */
   keepSkipped?: boolean;
   /** Reports what the redrive would do now, and changes nothing. */
@@ -65,7 +65,6 @@ export async function redrive(
     };
     for (let more = true; more;) {
       const response = await connection.retry(step, { signal, idempotent: dryRun === true || !message });
-      // An older node reports 0.
       if (response.nextOffset > request.startOffset) request.startOffset = response.nextOffset;
       result.redriven += response.redriven;
       result.skipped += response.skipped.length;

@@ -78,8 +78,8 @@ export class Delivery extends Message {
   }
 
   /**
-   * Dead-letters the message at once, with the error's message. If the subscription has no dead-letter topic or
-   * the cluster version is below 3, the message is nacked instead and `onError` gets the broker's error.
+   * Dead-letters the message at once, with the error's message. If the subscription has no dead-letter topic,
+   * the message is nacked instead and `onError` gets the broker's error.
    */
   reject(error?: unknown): void {
     this.#calls.nack(this.#call, { delayMs: undefined, error: errorText(error), reject: true });
@@ -265,8 +265,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   /**
-   * Waits for running handlers, flushes acks and leaves the subscription. A handler must not await it. Meanwhile, from
-   * cluster version 6, other members get the messages that have not started, and the partitions without a handler.
+   * Waits for running handlers, flushes acks and leaves the subscription. A handler must not await it. Meanwhile,
+   * other members get the messages that have not started, and the partitions without a handler.
    *
    * With `timeoutMs`, it also waits for the ack or nack of the message in a `for await` body. When that time is up,
    * it aborts the messages' signals and rejects. The subscriber then leaves without waiting for the handlers, and

@@ -10,7 +10,6 @@ import { Message, toTimestamp } from "./message.js";
 import { tailOptions, type TailCursor, type TailOptions, type TailPosition } from "./options.js";
 import { onAbort } from "./signal.js";
 import { onDataKey } from "./stream.js";
-import { lacksProcedure } from "./version.js";
 
 type Request = MessageInitShape<typeof TailRequestSchema>;
 
@@ -45,17 +44,10 @@ export class Tail implements AsyncIterable<Message> {
     const tail = new Tail(connection, topic, options);
     const start = encodeStart(from);
     const begin = async ({ timeoutMs }: { timeoutMs: number }): Promise<void> => {
-      for (let serversLeft = connection.serverCount; ; serversLeft--) {
-        try {
-          for await (const first of tail.#responses(start, timeoutMs)) {
-            tail.#topicId = first.topicId;
-            tail.#clusterId = first.clusterId;
-            return tail.#takePositions(first);
-          }
-        } catch (error) {
-          // During an upgrade, another server may have the newer release.
-          if (TapedeckError.from(error).code !== Code.Unimplemented || serversLeft <= 1) throw error;
-        }
+      for await (const first of tail.#responses(start, timeoutMs)) {
+        tail.#topicId = first.topicId;
+        tail.#clusterId = first.clusterId;
+        return tail.#takePositions(first);
       }
     };
     await connection.retry(begin, { signal, timeoutMs: connection.startTimeoutMs });
@@ -144,8 +136,7 @@ export class Tail implements AsyncIterable<Message> {
         const error = TapedeckError.from(cause);
         // A token that has worked may just have expired, and the token function then has a new one.
         const mayRenewToken = error.code === Code.Unauthenticated && failures === 0;
-        // During an upgrade, only older nodes may be up for a while.
-        if (!error.retryable && !mayRenewToken && error.code !== Code.Unimplemented) throw error;
+        if (!error.retryable && !mayRenewToken) throw error;
         failures++;
         this.#trouble = error;
         onError?.(error);
@@ -188,10 +179,6 @@ export class Tail implements AsyncIterable<Message> {
     const contextValues = createContextValues().set(onDataKey, restartWatchdog);
     try {
       for await (const response of this.#connection.tailOnce.tail(request, { signal: stream.signal, contextValues })) {
-        if (needsEndSupport(request) && !response.supportsEnd) {
-          giveUp(olderNode("find the last messages or the end of a topic"));
-          break;
-        }
         isWaiting = false; // the caller sets the pace
         stopWatchdog();
         yield response;
@@ -201,8 +188,7 @@ export class Tail implements AsyncIterable<Message> {
       throw new TapedeckError(Code.Unavailable, "the stream has ended");
     } catch (cause) {
       const error = reason ?? explain(TapedeckError.from(cause));
-      const blamesServer = error.retryable || error.code === Code.Unimplemented;
-      if (blamesServer && !signal?.aborted) this.#connection.leave(server);
+      if (error.retryable && !signal?.aborted) this.#connection.leave(server);
       throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
     } finally {
       isWaiting = false;
@@ -213,18 +199,7 @@ export class Tail implements AsyncIterable<Message> {
   }
 }
 
-/** Reports whether a request has a field that nodes before release 0.6.0 ignore. */
-function needsEndSupport({ start, stopAtEnd, reportCaughtUp }: Request): boolean {
-  const last = start?.case === "last" ? start.value : start?.case === "cursor" && start.value.last;
-  return Boolean(last || stopAtEnd || reportCaughtUp);
-}
-
-function olderNode(action: string): TapedeckError {
-  return new TapedeckError(Code.Unimplemented, `the node runs an older release, which cannot ${action}; upgrade it`);
-}
-
 function explain(error: TapedeckError): TapedeckError {
-  if (lacksProcedure(error)) return olderNode("tail a topic");
   // Connect reports a response that is cut off as an invalid argument, which would not be retried.
   const isCutOff = error.code === Code.InvalidArgument && error.message.startsWith("protocol error: ");
   return isCutOff ? new TapedeckError(Code.Unavailable, error.message) : error;

@@ -26,9 +26,6 @@ interface Call {
 const fenced = () => Object.assign(new TapedeckError(Code.FailedPrecondition, "fenced"), { reason: "FENCED" });
 const turn = () => new Promise((resolve) => setTimeout(resolve, 1));
 
-/** What the `later` step has added to `performance.now`. */
-let clockAheadMs = 0;
-
 /** Parses P:FIRST-LAST or P:. */
 function parseRange(text: string) {
   const [partition, first, last] = text.split(/[:-]/).map(Number);
@@ -43,7 +40,7 @@ class Script {
   readonly #taken = new Map<string, Lease>();
   #nackSequence = 0n;
 
-  constructor(isNamed: boolean) {
+  constructor() {
     const method = (name: Method) => (request: Request) =>
       new Promise((resolve, reject) => this.#open.set(name, { request, resolve, reject }));
     const connection = {
@@ -62,7 +59,7 @@ class Script {
       },
       retry: (attempt: (call: object) => Promise<unknown>) => attempt({}),
     };
-    this.#member = new Member(connection as unknown as Connection, "t/s", isNamed ? { member: "m" } : {});
+    this.#member = new Member(connection as unknown as Connection, "t/s", {});
     // With room for a large batch, the member pulls whatever it holds.
     this.#member.start({ concurrency: 1, batchSize: 1000 });
   }
@@ -80,11 +77,6 @@ class Script {
   async step([verb, ...words]: string[]): Promise<void> {
     const lease = this.#taken.get(words[0]?.replace(":", "@") ?? "")!;
     switch (verb) {
-      case "named":
-        return;
-      case "later":
-        clockAheadMs += 120_000;
-        return;
       case "next":
         return expect(this.#open.get("pull")?.request.pullSequence).toBe(BigInt(words[0]!));
       case "pull":
@@ -168,7 +160,7 @@ const cases = table.split("\ncase ").slice(1);
 
 async function runCase(block: string): Promise<void> {
   const [title, ...lines] = block.trim().split("\n");
-  const script = new Script(lines[0] === "named");
+  const script = new Script();
   try {
     for (const line of lines) {
       await script.settle();
@@ -182,15 +174,5 @@ async function runCase(block: string): Promise<void> {
 }
 
 test("stale deliveries are treated as in the Go client", async () => {
-  const movesClock = (block: string) => block.includes("\nlater\n");
-  await Promise.all(cases.filter((block) => !movesClock(block)).map(runCase));
-
-  // All members share the clock, so these cases run one at a time.
-  const realNow = performance.now.bind(performance);
-  performance.now = () => realNow() + clockAheadMs;
-  try {
-    for (const block of cases.filter(movesClock)) await runCase(block);
-  } finally {
-    performance.now = realNow;
-  }
+  await Promise.all(cases.map(runCase));
 });

@@ -450,8 +450,8 @@ test("a recreated subscription fails the subscriber before it delivers a message
   expect(handled).toBe(0);
 });
 
-test("a cluster that sends no assignments is consumed in every mode", async () => {
-  const released = new Cluster(join(root, "bin/tapedeck-v4"));
+test("a cluster of the last release is consumed in every mode", async () => {
+  const released = new Cluster(join(root, "bin/tapedeck-v7"));
   try {
     await released.start(1);
     const old = new Client({ servers: released.urls });

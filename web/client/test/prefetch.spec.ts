@@ -160,8 +160,8 @@ testInFakeTime("a synchronous handler that has slowed down gives messages back t
   expect(leasedAtLastCall).toBeLessThanOrEqual(4);
 });
 
-testInFakeTime("nothing is given back to an older cluster, where it would use an attempt", async () => {
-  const broker = new FakeBroker({ isOld: true });
+testInFakeTime("nothing is given back to a broker that would count an attempt", async () => {
+  const broker = new FakeBroker({ omitsFlags: true });
   broker.publish(1000);
   running = subscribe(broker).run(slowsDownTo(hourMs));
   await time.advance(10_000);

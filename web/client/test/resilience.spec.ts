@@ -57,16 +57,6 @@ test("a producer follows a recreated topic", () => followRecreation(client, true
 
 test("a producer that has not published yet follows a recreated topic", () => followRecreation(client, false));
 
-test("a producer follows a recreated topic on a node that ignores the topic's ID", async () => {
-  const released = new Cluster(join(root, "bin/tapedeck-v4"));
-  try {
-    await released.start(1);
-    await followRecreation(new Client({ servers: released.urls }), true);
-  } finally {
-    await released.stop();
-  }
-});
-
 test("a subscriber goes on when its replaced token is revoked", async () => {
   const topic = await createTopic();
   await client.admin.createSubscription({ topic, name: "s" });

@@ -76,36 +76,6 @@ test("a tail reads the last messages, stops at the end, and says when it has cau
   await producer.close();
 });
 
-test("a node of release 0.5.0 serves a plain tail, and gets a clear error for the newer options", async () => {
-  const old = new Cluster(join(root, "bin/tapedeck-v5"));
-  try {
-    await old.start(1);
-    const oldClient = new Client({ servers: old.urls });
-    await oldClient.admin.createTopic({ name: "t", replicas: 1 });
-    await oldClient.tail("t");
-    const message = expect.stringContaining("cannot find the last messages or the end of a topic");
-    for (const options of [{ from: { last: 1 } }, { stopAtEnd: true }, { onCaughtUp() {} }])
-      await expect(oldClient.tail("t", options)).rejects.toMatchObject({ code: Code.Unimplemented, message });
-  } finally {
-    await old.stop();
-  }
-});
-
-test("a node of the previous release gets a clear error", async () => {
-  const old = new Cluster(join(root, "bin/tapedeck-v4"));
-  try {
-    await old.start(1);
-    const message = expect.stringContaining("runs an older release, which cannot tail a topic");
-    await expect(new Client({ servers: old.urls }).tail("t")).rejects.toMatchObject({
-      code: Code.Unimplemented,
-      message,
-    });
-    await expect(old.cli("tail", "t")).rejects.toMatchObject({ stderr: message });
-  } finally {
-    await old.stop();
-  }
-});
-
 test("Chromium sees each message once and in order through a leader kill, a paused tab and new partitions", async ({
   page,
 }) => {

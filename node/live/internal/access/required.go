@@ -13,7 +13,7 @@ import (
 // Peers trust each other, so one node without authentication opens the whole cluster. A member's
 // data directory prevents that with authMarker, and the peer handshake does so for an empty node.
 const (
-	// authMarker is an empty file. Release 40f2275 ignores it.
+	// authMarker is an empty file.
 	authMarker = "AUTH_REQUIRED"
 	authAdvice = "set --admin-token-file, or pass --disable-auth to give every client full access to the cluster"
 )

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
@@ -134,11 +133,7 @@ func (g *Guard) warnIfUnenforced() {
 	if g.engine.WaitReady(g.engine.Context()) != nil {
 		return
 	}
-	result, _ := g.Ask(g.engine.Context(), &call.GetCluster{Group: model.MetaGroup}, 0)
-	if cluster, ok := result.(*call.GetClusterResult); !ok || cluster.ClusterVersion < compat.V2 {
-		return // there is no policy
-	}
-	result, _ = g.Ask(g.engine.Context(), &call.GetPolicy{}, 0)
+	result, _ := g.Ask(g.engine.Context(), &call.GetPolicy{}, 0)
 	if policy, ok := result.(*auth.Policy); ok && len(policy.Tokens)+len(policy.Rules) > 0 {
 		g.log.Warn("the cluster has tokens or permissions, but this node allows every request; set --admin-token-file")
 	}

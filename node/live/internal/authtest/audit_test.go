@@ -172,7 +172,7 @@ func TestARefusedPushURLIsAudited(t *testing.T) {
 	}
 }
 
-// Clients send this request before they set push or compaction, to recognize a node of an older release.
+// Clients of 0.7.0 send this request before they set push or compaction, to recognize a node of an older release.
 func TestTheClientsVersionProbeIsNotADenial(t *testing.T) {
 	c := start(t, 1)
 	ann := c.user("ann", "manage t")

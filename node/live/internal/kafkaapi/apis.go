@@ -15,7 +15,7 @@ type api struct {
 }
 
 // apis returns the table of served APIs. Clients infer a broker's release from the highest versions, so those are all
-// Kafka 4.4's. See advertise for older cluster versions.
+// Kafka 4.4's.
 func apis() map[kmsg.Key]api {
 	return map[kmsg.Key]api{
 		kmsg.ApiVersions:      open(handle(0, 5, (*request).apiVersions)),

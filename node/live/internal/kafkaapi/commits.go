@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -29,7 +28,6 @@ func (r *request) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetC
 func (r *request) commitTopics(sender call.GroupMemberRef, asked []kmsg.OffsetCommitRequestTopic, topics []topicRef,
 ) (out []kmsg.OffsetCommitResponseTopic) {
 	c := &call.CommitOffsets{GroupMemberRef: sender}
-	keepsEpochs := r.server.atLeast(r.ctx, compat.V5)
 	for i, t := range topics {
 		if t.err != nil {
 			continue
@@ -39,9 +37,7 @@ func (r *request) commitTopics(sender call.GroupMemberRef, asked []kmsg.OffsetCo
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
 			}
-			if keepsEpochs {
-				o.Epoch = kafka.ToCommitted(p.LeaderEpoch)
-			}
+			o.Epoch = kafka.ToCommitted(p.LeaderEpoch)
 			c.Offsets = append(c.Offsets, o)
 		}
 	}

@@ -253,12 +253,7 @@ func (r *request) alterTopic(name string, changes []kafka.ConfigChange, validate
 	if err != nil {
 		return adminError(err)
 	}
-	// The lookup has brought the local catalog, and so its cluster version, up to date.
-	routing, err := submit[*call.GetRoutingResult](r.ctx, r, &call.GetRouting{}, 0)
-	if err != nil {
-		return adminError(err)
-	}
-	plan, invalid := kafka.PlanConfig(topic, changes, routing.ClusterVersion)
+	plan, invalid := kafka.PlanConfig(topic, changes)
 	if invalid != nil {
 		return invalid
 	}

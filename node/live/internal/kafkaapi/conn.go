@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
@@ -44,8 +43,7 @@ type conn struct {
 	last, lastExclusive chan struct{}
 	appends             map[appendKey]*pendingAppend // the latest of each partition
 	joined              joinedGeneration
-	advertised          compat.Version // the cluster version at which ApiVersions was answered; 0: it was not
-	hasCertificate      bool           // of a client, as far as its requests have shown
+	hasCertificate      bool // of a client, as far as its requests have shown
 	slowReads           *slowReads
 
 	refused       sync.Once
@@ -104,7 +102,7 @@ func (c *conn) close() {
 }
 
 // temporaryRefusals are the reasons after which a client should try again, here or at another node.
-var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable", "upgraded"}
+var temporaryRefusals = []string{"connection_limit", "not_registered", "unavailable"}
 
 // refuse closes the connection, which is the protocol's only response to most invalid requests.
 func (c *conn) refuse(reason string, err error) bool {

@@ -20,10 +20,6 @@ const (
 	defaultAssignor = "uniform"
 )
 
-// After this refusal, franz-go falls back to the classic protocol.
-var errConsumerProtocol = kafka.Errorf(kafka.UnsupportedVersion,
-	"group.protocol=consumer needs cluster version 6; upgrade the cluster, or use group.protocol=classic")
-
 func (r *request) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest,
 	resp *kmsg.ConsumerGroupHeartbeatResponse,
 ) {
@@ -35,7 +31,7 @@ func (r *request) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest
 	}
 	assigned, interval, err := r.sendHeartbeat(c)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = r.failHeartbeat(c, heartbeatError(err, errConsumerProtocol))
+		resp.ErrorCode, resp.ErrorMessage = r.failHeartbeat(c, heartbeatError(err))
 		return
 	}
 	resp.MemberID, resp.MemberEpoch = &c.Member, assigned.Epoch
@@ -72,14 +68,8 @@ func (r *request) failHeartbeat(c *call.ConsumerHeartbeat, err *kafka.Error) (in
 	return r.fail(err)
 }
 
-// heartbeatError returns unsupported before cluster version 6.
-func heartbeatError(err *model.Error, unsupported *kafka.Error) *kafka.Error {
-	// The gateway has made sure of the cluster's version. This node's may lag, and the refusal is fatal to most clients.
-	needsUpgrade := err.Code == model.FailedPrecondition && err.Reason == ""
-	switch {
-	case needsUpgrade:
-		return unsupported
-	case err.Code == model.InvalidArgument && err.Field == "group": // unlike in the classic protocol
+func heartbeatError(err *model.Error) *kafka.Error {
+	if err.Code == model.InvalidArgument && err.Field == "group" { // unlike in the classic protocol
 		return &kafka.Error{Code: kafka.InvalidRequest, Message: err.Message}
 	}
 	return groupError(err)

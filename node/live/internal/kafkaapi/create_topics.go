@@ -55,7 +55,7 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 		return err
 	}
 	empty := &model.Topic{Settings: model.TopicSettings{Replicas: replicas}}
-	plan, err := kafka.PlanConfig(empty, changes, routing.ClusterVersion)
+	plan, err := kafka.PlanConfig(empty, changes)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (r *request) createTopic(t *kmsg.CreateTopicsRequestTopic, validateOnly boo
 	return nil
 }
 
-// routingForCreation returns the current node count and cluster version, if the name is valid and free.
+// routingForCreation returns the current node count, if the name is valid and free.
 func (r *request) routingForCreation(name string) (*call.GetRoutingResult, *kafka.Error) {
 	if err := model.ValidateTopicName("topic", name); err != nil {
 		return nil, adminError(err)

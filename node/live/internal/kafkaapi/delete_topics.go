@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/kafka"
@@ -89,11 +88,7 @@ func (r *request) deleteByID(out *kmsg.DeleteTopicsResponseTopic) *kafka.Error {
 	}
 	topic := routing.Topics[0]
 	out.Topic = &topic.Name
-	c := &call.DeleteTopic{Name: topic.Name}
-	if routing.ClusterVersion >= compat.V4 { // earlier, only the fresh lookup above protects a successor of the topic
-		c.TopicID = topic.ID
-	}
-	err = r.change(c)
+	err = r.change(&call.DeleteTopic{Name: topic.Name, TopicID: topic.ID})
 	if err != nil && err.Code == model.NotFound {
 		return kafka.Errorf(kafka.UnknownTopicID, "%s", err.Message)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
@@ -59,9 +58,6 @@ func (r *request) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 	principal := ""
 	if login := access.SessionOf(r.ctx); login != nil {
 		principal = login.Principal
-	}
-	if req.SessionEpoch == fetchsession.OpeningEpoch && !r.server.atLeast(r.ctx, compat.V4) {
-		req.SessionEpoch = fetchsession.SessionlessEpoch // the release of cluster version 3 declines sessions
 	}
 	now := time.Now()
 	session, code := r.server.fetchSessions.Begin(principal, req, now)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 )
@@ -210,22 +209,6 @@ func TestLimitsBeforeDecoding(t *testing.T) {
 	} {
 		if body, _ := readFrame(encode(c.req)); (body != nil) != c.fits {
 			t.Errorf("%s: decoded: %v", name, body != nil)
-		}
-	}
-}
-
-// While nodes of release 97a0b851 may answer Metadata, no advertised version may need an ID from it.
-func TestMixedClustersAdvertiseNames(t *testing.T) {
-	const id = "0123456789abcdef"
-	byID := kafkatest.ByID(uuid([]byte(id)), "g")
-	for _, api := range advertise(servedAPIs, compat.V3) {
-		name := kmsg.NameForKey(api.ApiKey)
-		alsoHasNames := name == "Metadata" || name == "DeleteTopics"
-		if req := byID[name]; req != nil && !alsoHasNames {
-			req.SetVersion(api.MaxVersion)
-			if bytes.Contains(encode(req), []byte(id)) {
-				t.Errorf("%s %d needs a topic ID", name, api.MaxVersion)
-			}
 		}
 	}
 }

@@ -143,7 +143,7 @@ func (r *request) listedOffset(q offsetQuery, found call.LocatedPosition) kmsg.L
 	case found.Err == nil:
 		out.Offset, out.Timestamp = q.answer(found)
 		if out.Offset >= 0 {
-			out.LeaderEpoch = r.offsetEpoch(found.FoundTopic)
+			out.LeaderEpoch = kafka.FirstEpoch(found.FoundTopic)
 		}
 	case found.Err.Code == model.FailedPrecondition && found.Err.Reason == "":
 		// The lookup needs a cluster upgrade. Clients would take UNSUPPORTED_FOR_MESSAGE_FORMAT for "no such record".

@@ -71,7 +71,6 @@ func (r *request) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 		r.sendElsewhere(errNoQuorum)
 		return
 	}
-	r.renewVersions(routing.ClusterVersion)
 	if servesNothing(routing) {
 		// librdkafka asks the same node again for as long as the connection lasts. It still needs this response: after
 		// a few attempts without one, a new consumer waits five minutes to join its group.

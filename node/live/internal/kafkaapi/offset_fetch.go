@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 )
@@ -88,11 +87,10 @@ type offsetFetcher struct {
 	wanted []kmsg.OffsetFetchRequestGroupTopic // nil: all
 	sender *call.GroupMemberRef                // nil: not a member
 
-	topics      []topicRef // of wanted; err is also set for a denied one
-	offsets     []call.GroupOffset
-	keepsEpochs bool         // commits store their leader epochs
-	err         *model.Error // of the whole group
-	out         kmsg.OffsetFetchResponseGroup
+	topics  []topicRef // of wanted; err is also set for a denied one
+	offsets []call.GroupOffset
+	err     *model.Error // of the whole group
+	out     kmsg.OffsetFetchResponseGroup
 }
 
 func (f *offsetFetcher) read() {
@@ -135,7 +133,6 @@ func (f *offsetFetcher) readOffsets() {
 	switch {
 	case err == nil:
 		f.offsets, f.err = group.Offsets, nil
-		f.keepsEpochs = f.server.atLeast(f.ctx, compat.V5)
 	case err.Code == model.NotFound:
 		f.err = nil
 	default:
@@ -206,13 +203,7 @@ func (f *offsetFetcher) add(name string, id uuid, o call.GroupOffset, code kafka
 		f.out.Topics = append(f.out.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: name, TopicID: id})
 	}
 	topic := &f.out.Topics[len(f.out.Topics)-1]
+	epoch := kafka.EpochOfOffset(kafka.FromCommitted(o.Epoch), o.TopicID)
 	topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{Partition: int32(o.Partition),
-		Offset: o.Offset, LeaderEpoch: f.committedEpoch(o), Metadata: &o.Metadata, ErrorCode: f.code(code)})
-}
-
-func (f *offsetFetcher) committedEpoch(o call.GroupOffset) int32 {
-	if f.keepsEpochs {
-		return kafka.EpochOfOffset(kafka.FromCommitted(o.Epoch), o.TopicID)
-	}
-	return f.offsetEpoch(o.TopicID)
+		Offset: o.Offset, LeaderEpoch: epoch, Metadata: &o.Metadata, ErrorCode: f.code(code)})
 }

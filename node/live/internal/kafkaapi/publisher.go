@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkacodec"
@@ -54,7 +53,7 @@ func (p *publisher) attempt(ctx context.Context) *model.Error {
 func (p *publisher) convert(ctx context.Context, memory *admission.Hold) (*call.PublishBatch, *model.Error) {
 	codec, count, records := kafka.Outline(p.records)
 	p.limit = max(p.limit, kafkacodec.ExpectedSize(codec, records))
-	mayKeep := codec != kafka.Uncompressed && p.server.atLeast(ctx, compat.V4)
+	mayKeep := codec != kafka.Uncompressed
 	// Two of this charge never fit, so the largest batches run one at a time. One still fits beside a client that
 	// is held to half of the budget.
 	maxCharge := p.server.node.Control.Conversions.Largest() / 16 * 9

@@ -145,7 +145,7 @@ func (r *partitionReader) convert(read *call.FetchResult) *model.Error {
 	if err != nil {
 		return err
 	}
-	kafka.SetLeaderEpoch(records, r.offsetEpoch(r.fetch.TopicID))
+	kafka.SetLeaderEpoch(records, kafka.FirstEpoch(r.fetch.TopicID))
 	r.memory.Force(cap(records) - r.memory.Bytes())
 	r.result.FetchResult, r.result.records = *read, records
 	r.result.Batches = nil

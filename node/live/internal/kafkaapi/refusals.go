@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/internal/kafka"
@@ -80,7 +79,7 @@ func (r *request) noteTopicError(group, topic string, err *model.Error) {
 // checkShareTopics returns why a member can never consume one of the topics that its heartbeat names. It changes
 // nothing, so that a refused member leaves neither a group nor a subscription on its other topics.
 func (r *request) checkShareTopics(c *call.ConsumerHeartbeat) *kafka.Error {
-	if len(c.Topics) == 0 || c.Leaves() || !r.server.atLeast(r.ctx, compat.V6) {
+	if len(c.Topics) == 0 || c.Leaves() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(r.checkedAs(kmsg.ShareFetch).ctx, shareCallTimeout)

@@ -41,8 +41,6 @@ type Server struct {
 	dataDir     string
 	names       topicNames
 
-	knownVersion atomic.Uint32 // the last result of clusterVersion
-
 	fetchSessions *fetchsession.Cache
 	shareSessions sharesession.Table
 	started       time.Time

@@ -393,7 +393,7 @@ func (f *shareFetcher) encode(s shareSource, result *call.PullResult, acquired [
 		if failure != nil {
 			return nil, model.Errorf(model.DataLoss, "partition %d: %v", acquired[i].Partition, failure)
 		}
-		kafka.SetLeaderEpoch(encoded, f.offsetEpoch(s.topic.id))
+		kafka.SetLeaderEpoch(encoded, kafka.FirstEpoch(s.topic.id))
 		records = append(records, encoded)
 		size += cap(encoded)
 	}

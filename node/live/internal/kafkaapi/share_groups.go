@@ -17,10 +17,6 @@ import (
 // keepAliveTimeout bounds how long an unavailable subscription delays a heartbeat.
 const keepAliveTimeout = 500 * time.Millisecond
 
-// The heartbeat is advertised one cluster version earlier, like on a Kafka that has share groups turned off. librdkafka
-// would otherwise wait for ever for a coordinator that has the request.
-var errShareGroups = kafka.Errorf(kafka.UnsupportedVersion, "share groups need cluster version 6; upgrade the cluster")
-
 var errEmptyRack = kafka.Errorf(kafka.InvalidRequest, "the rack must not be empty")
 
 func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse) {
@@ -40,7 +36,7 @@ func (r *request) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp
 	}
 	assigned, interval, err := r.sendHeartbeat(c)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = r.failHeartbeat(c, heartbeatError(err, errShareGroups))
+		resp.ErrorCode, resp.ErrorMessage = r.failHeartbeat(c, heartbeatError(err))
 		return
 	}
 	resp.MemberID, resp.MemberEpoch = &c.Member, assigned.Epoch

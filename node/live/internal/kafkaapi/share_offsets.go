@@ -126,7 +126,7 @@ func (r *request) describeShareTopic(ref, name string, numbers []int32, wantsAll
 		}
 		if number >= 0 && int(number) < len(cursors) {
 			cursor := &cursors[number]
-			p.StartOffset, p.LeaderEpoch = int64(cursor.Cursor), r.offsetEpoch(topic.ID)
+			p.StartOffset, p.LeaderEpoch = int64(cursor.Cursor), kafka.FirstEpoch(topic.ID)
 			if cursor.Err == nil {
 				p.Lag = int64(cursor.Lag - min(cursor.Lag, cursor.Health.AckedAhead))
 			}

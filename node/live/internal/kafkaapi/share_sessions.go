@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/sharegroup"
@@ -27,11 +26,7 @@ const (
 // shareSession returns the session of a ShareFetch or ShareAcknowledge request. Only the former may open one.
 func (r *request) shareSession(group, member *string, epoch int32) (*sharesession.Session, *kafka.Error) {
 	key := sharesession.Key{Group: orEmpty(group), Member: orEmpty(member)}
-	switch {
-	case !r.server.atLeast(r.ctx, compat.V6):
-		// Another node has advertised the request, so this one only lags. The client starts over.
-		return nil, kafka.Errorf(kafka.ShareSessionNotFound, "%s", errShareGroups.Message)
-	case model.ValidateGroupName("group", key.Group) != nil, key.Member == "", len(key.Member) > maxMemberIDBytes:
+	if model.ValidateGroupName("group", key.Group) != nil || key.Member == "" || len(key.Member) > maxMemberIDBytes {
 		return nil, kafka.Errorf(kafka.InvalidRequest, "the request needs a valid group ID and member ID")
 	}
 	if login := access.SessionOf(r.ctx); login != nil {

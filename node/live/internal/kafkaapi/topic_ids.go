@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
@@ -73,9 +72,9 @@ func (r *request) clusterNumber() uint64 {
 	return number
 }
 
-// uuidOf returns zero before cluster version 4, whose predecessor has no topic IDs.
+// uuidOf returns the ID by which Kafka clients know a topic, and zero for no topic.
 func (r *request) uuidOf(id model.TopicID) (u uuid) {
-	if id != 0 && r.server.atLeast(r.ctx, compat.V4) {
+	if id != 0 {
 		be.PutUint64(u[:], uint64(id))
 		be.PutUint64(u[8:], r.clusterNumber())
 	}

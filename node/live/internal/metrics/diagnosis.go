@@ -26,7 +26,7 @@ func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult, pushBlocked
 
 	health := &r.Description.Health
 	if !health.Known() {
-		return // before cluster version 6, zeros would deny dead letters that exist
+		return // zeros would deny dead letters that exist
 	}
 	paused := to.Gauge("tapedeck_subscription_paused_seconds", "Duration of the current pause, or 0.", "subscription")
 	paused(health.Pause.For.Seconds(), ref)

@@ -3,7 +3,6 @@ package peers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -67,8 +66,6 @@ func (s *Startup) viewForJoin(address, cluster string) (*tapedeckv1.GetClusterRe
 		return nil, err
 	case len(view.GetGroups()) == 0:
 		return nil, fmt.Errorf("node %s is not part of a cluster yet", view.GetSelf())
-	case cluster != "" && view.GetClusterId() == "":
-		return nil, errors.New("it runs a release that does not report the cluster ID")
 	case cluster != "" && !strings.EqualFold(cluster, view.GetClusterId()):
 		return nil, fmt.Errorf("it belongs to cluster %s, not to cluster %s", view.GetClusterId(), cluster)
 	}
@@ -80,9 +77,10 @@ func (s *Startup) viewForJoin(address, cluster string) (*tapedeckv1.GetClusterRe
 func (s *Startup) checkIDUnused(view *tapedeckv1.GetClusterResponse) error {
 	for _, node := range view.GetNodes() {
 		running := node.GetReachable() || node.GetId() == view.GetSelf()
-		if node.GetId() == string(s.Engine.ID()) && running && peerAddressOf(node) != s.Directory.PeerAddress(s.Engine.ID()) {
+		isElsewhere := node.GetPeerAddress() != s.Directory.PeerAddress(s.Engine.ID())
+		if node.GetId() == string(s.Engine.ID()) && running && isElsewhere {
 			return fmt.Errorf("the cluster already has a running node %s at %s; choose another --id, "+
-				"or stop that node to replace it", s.Engine.ID(), peerAddressOf(node))
+				"or stop that node to replace it", s.Engine.ID(), node.GetPeerAddress())
 		}
 	}
 	return nil
@@ -90,11 +88,7 @@ func (s *Startup) checkIDUnused(view *tapedeckv1.GetClusterResponse) error {
 
 func (s *Startup) introduce(nodes []*tapedeckv1.NodeInfo) {
 	for _, i := range rand.Perm(len(nodes))[:min(len(nodes), joinContacts)] {
-		s.Engine.Event(core.PeerFound{Node: model.Node{ID: model.NodeID(nodes[i].GetId()), Address: peerAddressOf(nodes[i])}})
+		peer := model.Node{ID: model.NodeID(nodes[i].GetId()), Address: nodes[i].GetPeerAddress()}
+		s.Engine.Event(core.PeerFound{Node: peer})
 	}
-}
-
-// peerAddressOf also handles release 40f2275, which reports a single address.
-func peerAddressOf(node *tapedeckv1.NodeInfo) string {
-	return cmp.Or(node.GetPeerAddress(), node.GetAddress())
 }

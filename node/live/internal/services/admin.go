@@ -54,7 +54,7 @@ func (n admin) GetTopic(ctx context.Context, req *tapedeckv1.GetTopicRequest) (*
 	}
 	if req.GetEventTime() != nil {
 		at, failure := moment("event_time", req.GetEventTime())
-		if c.Locate != nil { // clients recognize a release with event times by this error
+		if c.Locate != nil { // clients of 0.7.0 probe for this error
 			failure = model.Invalid("event_time", "cannot be combined with time")
 		}
 		if failure != nil {

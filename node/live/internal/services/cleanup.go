@@ -35,7 +35,7 @@ func toCleanup(in *tapedeckv1.Cleanup) (c model.Cleanup, err *model.Error) {
 	return c, err
 }
 
-// withCleanup adds the settings to a CreateTopic or UpdateTopic. Without any, every cluster version takes it.
+// withCleanup adds the settings to a CreateTopic or UpdateTopic.
 func withCleanup(req call.Request, c model.Cleanup) call.Request {
 	if c == (model.Cleanup{}) {
 		return req

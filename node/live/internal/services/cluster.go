@@ -21,7 +21,7 @@ func (s clusterService) UpgradeCluster(
 	return &tapedeckv1.UpgradeClusterResponse{PreviousVersion: uint32(r.From), Version: uint32(r.To)}, nil
 }
 
-// topicUpdate returns the version 1 command unless the request sets the replication factor.
+// topicUpdate returns a ResizeTopic if the request sets the replication factor.
 func topicUpdate(c *call.UpdateTopic) call.Request {
 	if c.Settings.Replicas != 0 {
 		return &call.ResizeTopic{UpdateTopic: *c}

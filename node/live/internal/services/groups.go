@@ -54,7 +54,7 @@ func (s groupService) ListGroups(
 // GetGroup implements GroupService.
 func (s groupService) GetGroup(ctx context.Context, req *tapedeckv1.GetGroupRequest,
 ) (*tapedeckv1.GetGroupResponse, error) {
-	// Clients send an empty name to recognize an older release. The permission check would audit it as a denial.
+	// Clients of 0.7.0 probe with an empty name. The permission check would audit it as a denial.
 	if err := model.ValidateGroupName("group", req.GetGroup()); err != nil {
 		return nil, s.dispatcher.WireError(err)
 	}

@@ -15,10 +15,10 @@ import (
 func (d *Dispatcher) identify(ctx context.Context) (*tapedeckv1.GetClusterResponse, error) {
 	view := &tapedeckv1.GetClusterResponse{Self: string(d.Engine.ID()), ClusterId: d.Engine.ClusterID(ctx)}
 	done := d.Engine.Inspect(ctx, func(shard *core.Shard) {
-		// Clients recognize an older release by a missing version, so a node without a catalog reports the lowest.
-		view.ClusterVersion = uint32(compat.V1)
+		// Clients of 0.7.0 take a missing version for an older release, so a node without a catalog reports theirs.
+		view.ClusterVersion = uint32(compat.V7)
 		if catalog := shard.Catalog(); catalog != nil {
-			view.ClusterVersion = uint32(compat.Active(catalog))
+			view.ClusterVersion = uint32(catalog.(interface{ ClusterVersion() compat.Version }).ClusterVersion())
 			for _, node := range catalog.Nodes() {
 				view.Nodes = append(view.Nodes, &tapedeckv1.NodeInfo{Id: string(node.ID), Disk: uint64(node.Disk)})
 			}

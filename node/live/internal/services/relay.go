@@ -2,7 +2,6 @@ package services
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -12,7 +11,7 @@ import (
 )
 
 // relayGetCluster returns a peer's view of the cluster. It uses the peer's client
-// API, which release 40f2275 has too. The relayed request names no node, so it cannot loop.
+// API. The relayed request names no node, so it cannot loop.
 func (d *Dispatcher) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClusterRequest,
 ) (*tapedeckv1.GetClusterResponse, error) {
 	if err := d.Guard.CheckAccess(ctx, auth.Monitor, "GetCluster"); err != nil { // the peer sees only this node
@@ -44,19 +43,8 @@ func (d *Dispatcher) relayGetCluster(ctx context.Context, req *tapedeckv1.GetClu
 	return view, nil
 }
 
-// differentClusters compares this node's identity with a peer's view. Release 40f2275
-// reports no cluster id, but two clusters never share a data directory.
+// differentClusters compares this node's identity with a peer's view. A node that has not joined a cluster has no ID.
 func differentClusters(own, peer *tapedeckv1.GetClusterResponse) bool {
-	switch {
-	case own.GetClusterId() == "":
-		return false
-	case peer.GetClusterId() != "":
-		return peer.GetClusterId() != own.GetClusterId()
-	}
-	for _, node := range own.GetNodes() {
-		if slices.ContainsFunc(peer.GetNodes(), func(p *tapedeckv1.NodeInfo) bool { return p.GetDisk() == node.GetDisk() }) {
-			return false
-		}
-	}
-	return len(peer.GetGroups()) > 0 // a peer without groups has not joined any cluster
+	haveIDs := own.GetClusterId() != "" && peer.GetClusterId() != ""
+	return haveIDs && own.GetClusterId() != peer.GetClusterId()
 }

@@ -70,7 +70,7 @@ function diagnosePush({ state, reason, lastError, warnings }: PushStatus): Findi
 
 /**
  * Explains why a subscription does not advance. The broker's diagnosis comes first if it names a cause. The states of
- * members and partitions stand in for it otherwise, because it needs cluster version 6 and takes time to be sure.
+ * members and partitions stand in for it otherwise, because it takes time to be sure.
  */
 export function diagnose({
   diagnosis,

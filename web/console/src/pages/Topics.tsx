@@ -147,7 +147,6 @@ function CreateTopic() {
       partitions: Number(field("partitions")),
       replicas: Number(field("replicas")),
       retentionTime: policy === "compact" ? undefined : { seconds: BigInt(Math.round(Number(field("days")) * 86400)) },
-      // Without the field, every cluster version accepts the request.
       cleanup: policy === "delete" ? undefined : { policy: policies[policy], ...Object.fromEntries(durations) },
     });
     navigate(`/topics/${name}`);

@@ -36,13 +36,13 @@ func (c *Consumer) ProcessedAndWatch(now model.Mono, d Delivery) *AckWatch {
 	if !c.processed(now, &d, w) {
 		w.resolve(ackIsVoid())
 	}
-	c.FlushAcks(now)
+	c.acks.flush(now)
 	return w
 }
 
 // resolveWatches passes the final outcome of an ordered ack to the messages that it covers.
-func (c *Consumer) resolveWatches(a *acking, err *model.Error) {
-	for _, w := range c.watches {
+func (m *orderedMessages) resolveWatches(a *acking, err *model.Error) {
+	for _, w := range m.watches {
 		if w.partition == a.track.partition && w.offset < a.upTo && w.generation <= a.generation {
 			w.resolve(err)
 		}
@@ -50,36 +50,21 @@ func (c *Consumer) resolveWatches(a *acking, err *model.Error) {
 }
 
 // pruneWatches ends the watches of ordered messages that no ack will cover any more.
-func (c *Consumer) pruneWatches() {
-	for _, w := range c.watches {
-		if !w.Done && !c.willAck(w) {
+func (m *orderedMessages) pruneWatches() {
+	for _, w := range m.watches {
+		if !w.Done && !m.willAck(w) {
 			w.resolve(ackIsVoid())
 		}
 	}
-	c.watches = slices.DeleteFunc(c.watches, func(w *AckWatch) bool { return w.Done })
+	m.watches = slices.DeleteFunc(m.watches, func(w *AckWatch) bool { return w.Done })
 }
 
-func (c *Consumer) willAck(w *AckWatch) bool {
-	t := c.tracks[w.partition]
+func (m *orderedMessages) willAck(w *AckWatch) bool {
+	t := m.tracks[w.partition]
 	isQueued := t.ackable && w.offset < t.upTo
-	isSent := c.ack.id != 0 && slices.ContainsFunc(c.acking, func(a acking) bool {
+	isSent := m.acks.request.id != 0 && slices.ContainsFunc(m.acking, func(a acking) bool {
 		return a.track == t && w.offset < a.upTo
 	})
 	return isQueued || isSent ||
 		slices.ContainsFunc(t.handed, func(h handed) bool { return h.offset == w.offset && h.pull == w.pull })
-}
-
-// HasUnconfirmedAcks reports whether an ack has no response yet, or was given up by a consumer that leaves.
-func (c *Consumer) HasUnconfirmedAcks() bool {
-	return c.gaveUpAck || c.ack.id != 0 || c.ackDue != model.Never
-}
-
-// givesUpAck reports whether a consumer that leaves has tried an ack often enough.
-func (c *Consumer) givesUpAck() bool {
-	const attemptsWhileLeaving = 3
-	if !c.leaving || c.ack.failures < attemptsWhileLeaving {
-		return false
-	}
-	c.gaveUpAck = true
-	return true
 }

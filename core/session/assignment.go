@@ -23,165 +23,137 @@ func (c *Consumer) AssignmentChanges() []AssignmentChange {
 
 // assign acts on the assignment in a heartbeat's response.
 func (c *Consumer) assign(now model.Mono, a *call.Assignment) {
-	c.handlers.generation = a.Generation
-	c.handlers.skipped = a.Skipped
-	c.handlers.paused = a.Paused
-	c.waiting.mayReturn = a.AcceptsUnstarted
-	c.handlers.prompted = max(c.handlers.prompted, a.Generation)
+	c.handlers.noteAssignment(a)
+	c.returner.isAllowed = a.AcceptsUnstarted
 	if c.cfg.Shared {
-		c.assignShared(a)
+		c.shared.assign(a, &c.heartbeat.last)
 	} else {
-		c.assignOrdered(now, a)
+		c.ordered.assign(now, a, &c.heartbeat.last)
 	}
 }
 
-func (c *Consumer) assignShared(a *call.Assignment) {
+func (m *sharedMessages) assign(a *call.Assignment, beat *sentHeartbeat) {
 	for _, p := range a.Partitions {
-		c.raiseFence(p.Partition, p.Fence)
+		m.handlers.raiseFence(p.Partition, p.Fence)
 	}
-	if len(a.Partitions) > 0 && c.cfg.KeyOrdered {
-		c.beatNow = true // after a seek, the coordinator waits for the report
+	if len(a.Partitions) > 0 && m.cfg.KeyOrdered {
+		m.handlers.needsHeartbeat = true // after a seek, the coordinator waits for the report
 	}
 	if len(a.Partitions)+len(a.Expired) == 0 {
 		return
 	}
 	// A message may have been delivered again since the heartbeat named it.
-	named := make(map[place]uint64, len(c.heartbeat.offsets))
-	for i, o := range c.heartbeat.offsets {
-		named[place{o.Partition, o.Offset}] = c.heartbeat.deliveries[i]
+	named := make(map[place]uint64, len(beat.offsets))
+	for i, o := range beat.offsets {
+		named[place{o.Partition, o.Offset}] = beat.deliveries[i]
 	}
 	expired := make(map[place]uint64, len(a.Expired))
 	for _, o := range a.Expired {
 		at := place{o.Partition, o.Offset}
 		expired[at] = named[at]
 	}
-	c.disclaim(func(at place, h *holding) bool {
-		return expired[at] == h.delivery || h.generation < c.handlers.of(at.partition).fence
+	m.disclaim(func(at place, h *holding) bool {
+		return expired[at] == h.delivery || h.generation < m.handlers.of(at.partition).fence
 	})
 }
 
-func (c *Consumer) assignOrdered(now model.Mono, a *call.Assignment) {
+func (m *orderedMessages) assign(now model.Mono, a *call.Assignment, beat *sentHeartbeat) {
 	isOwned := make(map[model.Partition]bool, len(a.Partitions))
 	for _, p := range a.Partitions {
 		isOwned[p.Partition] = true
-		t, o := c.track(p.Partition), c.handlers.of(p.Partition)
-		if wasSeeked := o.owned && p.Fence > c.heartbeat.report.Generation; wasSeeked {
-			c.beatNow = true // a handover would wait for the report
+		t, o := m.track(p.Partition), m.handlers.of(p.Partition)
+		if wasSeeked := o.owned && p.Fence > beat.report.Generation; wasSeeked {
+			m.handlers.needsHeartbeat = true // a handover would wait for the report
 		}
-		c.fencePartition(t, p.Fence)
+		m.fencePartition(t, p.Fence)
 		o.owned = true
-		c.setHandover(now, t, p)
+		m.setHandover(now, p, beat)
 	}
 	for _, expired := range a.Expired {
 		// The lease of the redelivery can be extended only if a heartbeat does not name a message beyond it.
-		t := c.track(expired.Partition)
+		t := m.track(expired.Partition)
 		if slices.ContainsFunc(t.handed, func(h handed) bool { return h.offset == expired.Offset }) {
-			c.dropHeld(t)
+			m.dropHeld(t)
 		}
 	}
-	for _, t := range c.order {
+	for _, t := range m.order {
 		if isOwned[t.partition] {
 			continue
 		}
-		c.fencePartition(t, a.Generation+1)
+		m.fencePartition(t, a.Generation+1)
 		if wasRegained := t.generation > a.Generation; !wasRegained {
-			c.lose(t.partition, a.Generation+1)
+			m.handlers.lose(t.partition, a.Generation+1)
 		}
 	}
 }
 
 // fencePartition drops what was delivered below a partition's fence, and marks its handlers as stale.
-func (c *Consumer) fencePartition(t *track, fence model.Generation) {
-	c.raiseFence(t.partition, fence)
-	c.fenceTrack(t, fence)
+func (m *orderedMessages) fencePartition(t *track, fence model.Generation) {
+	m.handlers.raiseFence(t.partition, fence)
+	m.fenceTrack(t, fence)
 }
 
-func (c *Consumer) setHandover(now model.Mono, t *track, p call.AssignedPartition) {
-	o := c.handlers.of(t.partition)
+func (m *orderedMessages) setHandover(now model.Mono, p call.AssignedPartition, beat *sentHeartbeat) {
+	o := m.handlers.of(p.Partition)
 	wasMoving := o.handover != 0
 	if p.Handover != o.handover {
 		o.handover, o.movesAt, o.released = p.Handover, 0, false
 	}
 	switch {
 	case o.handover != 0:
-		o.movesAt = max(o.movesAt, c.heartbeat.sent.Add(p.TimeLeft))
-		o.released = slices.Contains(c.heartbeat.report.Released, o.handover)
+		o.movesAt = max(o.movesAt, beat.at.Add(p.TimeLeft))
+		o.released = slices.Contains(beat.report.Released, o.handover)
 		if !wasMoving {
-			c.handlers.moving = append(c.handlers.moving, t)
+			m.handlers.moving = append(m.handlers.moving, o)
 		}
-		c.FlushAcks(now)
+		m.acks.flush(now)
 	case wasMoving: // the partition stays after all, and its skipped messages count as delivered
-		c.handlers.endHandover(o)
-		c.restart = true
+		m.handlers.endHandover(o)
+		m.sequence.restart = true
 	}
-	c.handlers.announce(o)
+	m.handlers.announce(o)
 }
 
-// lose gives up a partition whose deliveries below a generation may be another member's by now.
-func (c *Consumer) lose(p model.Partition, below model.Generation) {
-	o := c.handlers.of(p)
-	o.owned = false
-	o.lostBelow = max(o.lostBelow, below)
-	c.handlers.endHandover(o)
-	c.handlers.announce(o)
-}
-
-// gain notes a partition whose messages arrive before an assignment has named it.
-func (c *Consumer) gain(p model.Partition) {
-	if o := c.handlers.of(p); !o.owned {
-		o.owned = true
-		c.handlers.announce(o)
-	}
-}
-
-// noteGeneration asks for the assignment when a pull shows that it has changed.
-func (c *Consumer) noteGeneration(g model.Generation) {
-	if c.cfg.Handover && g > c.handlers.prompted {
-		c.handlers.prompted = g
-		c.handlers.skipped = nil // a seek can bring them back
-		c.beatNow = true
+// loseAll gives up every partition at the end of a session.
+func (m *orderedMessages) loseAll() {
+	below := m.newest() + 1
+	for _, t := range m.order {
+		m.handlers.lose(t.partition, below)
 	}
 }
 
 // isReleasable reports whether the consumer has finished with a moving partition.
-func (c *Consumer) isReleasable(t *track) bool {
-	return len(c.handlers.of(t.partition).running) == 0 && !t.ackable && t.deaf == 0
+func (m *orderedMessages) isReleasable(p model.Partition) bool {
+	t := m.tracks[p]
+	return len(m.handlers.of(p).running) == 0 && !t.ackable && t.deaf == 0
 }
 
 // hasRelease reports whether a heartbeat would let a partition move.
-func (c *Consumer) hasRelease() bool {
-	for _, t := range c.handlers.moving {
-		if !c.handlers.of(t.partition).released && c.isReleasable(t) {
+func (m *orderedMessages) hasRelease() bool {
+	for _, o := range m.handlers.moving {
+		if !o.released && m.isReleasable(o.partition) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c *Consumer) report() call.MemberReport {
-	r := call.MemberReport{Generation: c.handlers.generation}
-	for _, o := range c.handlers.order {
-		if o.hasStaleHandler() {
-			r.Stale = append(r.Stale, o.partition)
+// releases lists the handovers that can complete.
+func (m *orderedMessages) releases() (ids []call.HandoverID) {
+	for _, o := range m.handlers.moving {
+		if m.isReleasable(o.partition) {
+			ids = append(ids, o.handover)
 		}
 	}
-	for _, t := range c.handlers.moving {
-		if c.isReleasable(t) {
-			r.Released = append(r.Released, c.handlers.of(t.partition).handover)
-		}
-	}
-	return r
+	return ids
 }
 
-// ackFenced follows an ack that came after a seek or a move. The next assignment says which it was.
-func (c *Consumer) ackFenced(p model.Partition, g model.Generation) {
-	if !c.cfg.Handover {
-		return
+// busyPartitions lists those that could not be released.
+func (m *orderedMessages) busyPartitions() (busy []model.Partition) {
+	for _, t := range m.order {
+		if !m.isReleasable(t.partition) {
+			busy = append(busy, t.partition)
+		}
 	}
-	c.raiseFence(p, g+1)
-	c.beatNow = true
-	hasAssignments := c.handlers.generation != 0
-	if t := c.tracks[p]; t != nil && t.generation < t.fence && !hasAssignments {
-		c.lose(p, 0) // it is gained again with its next message
-	}
+	return busy
 }

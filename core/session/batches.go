@@ -9,27 +9,26 @@ import (
 // A batch consumer pulls full batches, but handles the messages of a failed one in smaller ones. Each message gets its
 // limit when it arrives. Such a message takes more of a handler's time, so the prefetch also counts it in calls.
 
-// HandleBatchesOf is HandleBatches for a driver that obeys Delivery.BatchLimit and calls EndBatch. With
-// ConsumerConfig.Prefetch, it leaves each handler room for a full batch. Call it before Poll.
-func (c *Consumer) HandleBatchesOf(maxMessages int) {
-	c.HandleBatches()
-	c.limiter = batchlimit.New(maxMessages, c.cfg.MaxAttempts)
-	if speed := c.waiting.speed; speed != nil {
-		c.waiting.speed = prefetch.New(speed.Handlers(), maxMessages)
-	}
+// batchSizer gives messages their batch limits.
+type batchSizer struct {
+	limiter *batchlimit.Limiter // nil without HandleBatchesOf
 }
 
-// SetMaxAttempts follows a change of the subscription's attempt limit.
-func (c *Consumer) SetMaxAttempts(n uint32) {
-	c.cfg.MaxAttempts = n
-	if c.limiter != nil {
-		c.limiter.SetMaxAttempts(n)
+// isOn reports whether one call of the driver's handler can have several messages, also of several partitions.
+func (b *batchSizer) isOn() bool { return b.limiter != nil }
+
+// limit precedes the arrival of messages. It reports whether one of them has got a limit.
+func (b *batchSizer) limit(ds []Delivery) (hasLimited bool) {
+	for i := 0; b.isOn() && i < len(ds); i++ {
+		d := &ds[i]
+		d.batchLimit = b.limiter.Limit(d.Partition, d.Offset, d.Attempt)
+		hasLimited = hasLimited || d.batchLimit != batchlimit.None
 	}
+	return hasLimited
 }
 
-// EndBatch takes the messages that a handler's call has left unsettled, before the driver acks or nacks them.
-func (c *Consumer) EndBatch(ds []*Delivery, hasFailed bool) {
-	if c.limiter == nil {
+func (b *batchSizer) end(ds []*Delivery, hasFailed bool) {
+	if !b.isOn() {
 		return
 	}
 	var failed []call.PartitionOffset
@@ -42,50 +41,59 @@ func (c *Consumer) EndBatch(ds []*Delivery, hasFailed bool) {
 		}
 	}
 	if hasFailed {
-		c.limiter.Failed(failed)
+		b.limiter.Failed(failed)
 	} else {
-		c.limiter.Succeeded(limited)
-	}
-}
-
-// BatchFloor returns the size to which successes have let limited batches grow again. Only EndBatch changes it.
-func (c *Consumer) BatchFloor() int {
-	if c.limiter == nil {
-		return 0
-	}
-	return c.limiter.Floor()
-}
-
-// BatchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
-func (d *Delivery) BatchLimit(floor int) int { return d.batchLimit.Size(floor) }
-
-// limitBatches precedes the arrival of messages.
-func (c *Consumer) limitBatches(ds []Delivery) {
-	for i := 0; c.limiter != nil && i < len(ds); i++ {
-		d := &ds[i]
-		d.batchLimit = c.limiter.Limit(d.Partition, d.Offset, d.Attempt)
-		if d.batchLimit != batchlimit.None {
-			c.waiting.returnAt = 0 // there may be too many of them
-		}
+		b.limiter.Succeeded(limited)
 	}
 }
 
 // smallCalls returns the part of a call that a waiting message with a batch limit takes, and 0 for any other.
-func (c *Consumer) smallCalls(h *holding) float64 {
+func (b *batchSizer) smallCalls(h *holding) float64 {
 	if h.batchLimit == batchlimit.None || h.startedAt != 0 || h.void {
 		return 0
 	}
-	return 1 / float64(h.batchLimit.Size(c.limiter.Floor()))
+	return 1 / float64(h.batchLimit.Size(b.limiter.Floor()))
 }
 
-// hasEnoughSmallBatches reports whether they alone keep the handlers of a shared subscription busy.
-func (c *Consumer) hasEnoughSmallBatches() bool {
-	if c.limiter == nil || c.waiting.speed.Idle() > 0 {
+// keepBusy reports whether the limited messages of a shared subscription alone keep the handlers busy.
+func (b *batchSizer) keepBusy(speed *prefetch.Estimator, held *holdings) bool {
+	if !b.isOn() || speed.Idle() > 0 {
 		return false
 	}
 	calls := 0.0
-	for _, h := range c.claims.held.all {
-		calls += c.smallCalls(h)
+	for _, h := range held.all {
+		calls += b.smallCalls(h)
 	}
-	return calls >= float64(c.waiting.speed.Calls())
+	return calls >= float64(speed.Calls())
 }
+
+// HandleBatchesOf says that the driver's handler takes batches. The driver must obey Delivery.BatchLimit and call
+// EndBatch. With ConsumerConfig.Prefetch, each handler has room for a full batch. Call it before Poll.
+func (c *Consumer) HandleBatchesOf(maxMessages int) {
+	c.batches.limiter = batchlimit.New(maxMessages, c.cfg.MaxAttempts)
+	if speed := c.prefetch.speed; speed != nil {
+		c.prefetch.speed = prefetch.New(speed.Handlers(), maxMessages)
+	}
+}
+
+// SetMaxAttempts follows a change of the subscription's attempt limit.
+func (c *Consumer) SetMaxAttempts(n uint32) {
+	c.cfg.MaxAttempts = n
+	if c.batches.isOn() {
+		c.batches.limiter.SetMaxAttempts(n)
+	}
+}
+
+// EndBatch takes the messages that a handler's call has left unsettled, before the driver acks or nacks them.
+func (c *Consumer) EndBatch(ds []*Delivery, hasFailed bool) { c.batches.end(ds, hasFailed) }
+
+// BatchFloor returns the size to which successes have let limited batches grow again. Only EndBatch changes it.
+func (c *Consumer) BatchFloor() int {
+	if !c.batches.isOn() {
+		return 0
+	}
+	return c.batches.limiter.Floor()
+}
+
+// BatchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
+func (d *Delivery) BatchLimit(floor int) int { return d.batchLimit.Size(floor) }

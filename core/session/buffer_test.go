@@ -65,8 +65,8 @@ func TestBufferIsBoundedInBytes(t *testing.T) {
 			backlog.fill(c)
 			c.Nack(0, c.Take(1)[0], 0)
 			c.Drop()
-			if c.heldBytes != 0 {
-				t.Errorf("an empty consumer counts %d bytes", c.heldBytes)
+			if c.buffer.heldBytes != 0 {
+				t.Errorf("an empty consumer counts %d bytes", c.buffer.heldBytes)
 			}
 		})
 	}

@@ -1,14 +1,12 @@
 package session
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/batchlimit"
-	"github.com/tapedeck/tapedeck/internal/prefetch"
 )
 
 // ConsumerConfig is fixed for a consumer's life. Zero fields take the default.
@@ -107,122 +105,59 @@ type Delivery struct {
 // pullTag tells the deliveries of one offset apart. It is the low half of their pull's number.
 type pullTag uint32
 
-// Consumer is one member of a subscription.
+// Consumer is one member of a subscription. It routes the driver's calls and the responses to its parts, and decides
+// which request is due. A part refers only to the configuration and to parts that are listed before it.
 type Consumer struct {
-	pullTimeout pullTimeout
-	pullSize    pullSize
-	overlap     overlap
-	heartbeat   heartbeat
-	handlers    handlers
-	watches     []*AckWatch // ordered mode
-	beatNow     bool        // the next heartbeat does not wait for its interval
-	responses   uint64      // to pulls, that were taken in
-
 	cfg     ConsumerConfig
 	backoff backoff
 	lastID  uint64
-	member  model.MemberID
 
-	pull      task
-	pulledAt  model.Mono // when the pull under way was made
-	empties   int        // pulls in a row that brought nothing and did not wait
-	sequence  uint64     // of the pull under way or next, from 1
-	restart   bool       // the next pull is 1 again: from the cursors
-	begun     bool       // Poll was called
-	ousted    bool       // the member is not this consumer's: nothing may keep its session alive, or end it
-	beat      task
-	plain     bool       // the next heartbeat extends no lease: the last one was refused
-	lastBeat  model.Mono // when the last request that renewed the session was made
-	ack       task
-	acking    []acking // what the ack under way says
-	pulls     uint64   // made
-	pulling   uint64   // of them, the one under way; overlap holds those after it
-	nack      task
-	nacks     []named // to be given back
-	nacking   int     // of them, in the nack under way
-	nackings  uint64  // the number of the latest nack
-	extend    task
-	extends   []named // to be extended by request
-	extending int
-	claims    claims           // mode shared
-	recalls   uint64           // see Recalls
-	newest    model.Generation // mode shared: of all pulls
-	ackMore   bool             // something ackable did not fit into it
-	leave     task
-	leaving   bool
-	left      bool
-	cancelAt  model.Mono // when the pull under way is given up, leaving; Never: it was, or there is none
-
-	buffer  deliveryQueue
-	tracks  map[model.Partition]*track
-	order   []*track     // tracks by partition
-	held    int          // received and not processed: buffered or taken
-	unacked int          // processed since the last ack was made
-	ackDue  model.Mono   // Never: nothing to ack
-	skipped []call.Range // told by the broker, for the driver to report
-	cancels []uint64
-	failure *model.Error // why pulls keep failing
-	fatal   *model.Error
+	member model.MemberID
+	ousted bool // the member is not this consumer's: nothing may keep its session alive, or end it
+	fatal  *model.Error
 	// recreated says that a pull has joined a new subscription of the same name.
 	recreated bool
-	gaveUpAck bool // while leaving
-	// firstPulledAt is pulledAt of the first attempt, whose messages a later one can bring.
-	firstPulledAt model.Mono
-	droppedAtPull uint64 // pulls at the last Drop
-	lastTrack     *track // spares most messages two lookups in tracks
+	skipped   []call.Range // told by the broker, for the driver to report
 
-	heldBytes   int // of the messages that held counts
-	pulledBytes int // of the messages of the last response
-	flow        flow
-	waiting     waitingMessages
-	limiter     *batchlimit.Limiter // nil without HandleBatchesOf
-	drain       *drain              // nil before Drain
-}
+	// Each of these has the requests of one kind.
+	pulls     puller
+	acks      ackSchedule
+	nacks     nackQueue
+	extends   extendQueue
+	heartbeat heartbeat
+	departure departure
 
-// track is what a consumer knows about one partition in ordered mode. Each unacked message below received is in
-// handed, or below upTo.
-type track struct {
-	partition  model.Partition
-	fence      model.Generation // pulls of generations below it delivered nothing that counts
-	received   model.Offset     // the end of what was accepted under this fence
-	generation model.Generation // of the latest pull that was accepted
-	// handed holds what was accepted and is not yet ackable, in order.
-	handed []handed
+	// These know which messages count, and which may run. Of ordered and shared, the other mode's stays empty.
+	buffer   buffer
+	handlers handlers
+	ordered  orderedMessages
+	shared   sharedMessages
 
-	ackable    bool // upTo is to be acked, with ackedBy
-	upTo       model.Offset
-	generated  model.Generation // at which upTo was reached
-	processing int
-	isolated   bool       // since a redelivery, each range has held one message
-	startedAt  model.Mono // of its latest message
-
-	deaf        int    // nacks queued or under way
-	nack        uint64 // the sequence of the last one, until a pull restarts
-	continuedBy uint64 // the number of the latest pull whose messages are accepted
-}
-
-type handed struct {
-	offset    model.Offset
-	pull      pullTag
-	processed bool
-}
-
-// isOpen reports whether h is that delivery, and is not processed.
-func (h *handed) isOpen(d *Delivery) bool {
-	return h.offset == d.Offset && h.pull == d.pull && !h.processed
+	// These decide how many messages to hold.
+	batches  batchSizer
+	prefetch prefetcher
+	returner returner
+	flow     flow
+	drain    *drain // nil before Drain
 }
 
 // NewConsumer makes a consumer; its first Poll pulls.
 func NewConsumer(cfg ConsumerConfig) *Consumer {
-	cfg = cfg.withDefaults()
-	c := &Consumer{
-		cfg: cfg, backoff: newBackoff(cfg.MinBackoff, cfg.MaxBackoff, cfg.Seed), member: cfg.Member,
-		sequence: 1, tracks: map[model.Partition]*track{}, ackDue: model.Never, pullSize: newPullSize(cfg.MaxBytes),
-		cancelAt: model.Never, nackings: rand.New(rand.NewPCG(cfg.Seed, 0x6e61636b)).Uint64() >> 1,
-	}
-	if cfg.Prefetch && cfg.Handover {
-		c.waiting.speed = prefetch.New(cfg.Concurrency, 1)
-	}
+	c := &Consumer{cfg: cfg.withDefaults(), member: cfg.Member}
+	c.backoff = newBackoff(c.cfg.MinBackoff, c.cfg.MaxBackoff, cfg.Seed)
+	c.pulls = newPuller(&c.cfg)
+	c.acks = ackSchedule{cfg: &c.cfg, due: model.Never}
+	c.nacks = newNackQueue(cfg.Seed)
+	c.heartbeat = heartbeat{cfg: &c.cfg}
+
+	c.handlers = handlers{cfg: &c.cfg}
+	c.ordered = orderedMessages{cfg: &c.cfg, sequence: &c.pulls.sequence, acks: &c.acks, buffer: &c.buffer,
+		handlers: &c.handlers, tracks: map[model.Partition]*track{}}
+	c.shared = sharedMessages{cfg: &c.cfg, acks: &c.acks, buffer: &c.buffer, handlers: &c.handlers}
+
+	c.prefetch = newPrefetcher(&c.cfg, &c.buffer)
+	c.returner = returner{cfg: &c.cfg, buffer: &c.buffer, handlers: &c.handlers, shared: &c.shared, batches: &c.batches}
+	c.flow = flow{cfg: &c.cfg, buffer: &c.buffer, ordered: &c.ordered, batches: &c.batches, prefetch: &c.prefetch}
 	return c
 }
 
@@ -236,34 +171,24 @@ func (c *Consumer) Member() model.MemberID { return c.member }
 // Err is why nothing will be delivered any more; nil while there is hope.
 func (c *Consumer) Err() *model.Error { return c.fatal }
 
-// Trouble is why the latest pull failed; nil after one that did not.
-func (c *Consumer) Trouble() *model.Error { return c.failure }
-
 // Left says that Leave is done and nothing more is to be sent.
-func (c *Consumer) Left() bool { return c.left }
+func (c *Consumer) Left() bool { return c.departure.isDone }
 
 // Held is the number of messages received and not processed.
-func (c *Consumer) Held() int { return c.held }
+func (c *Consumer) Held() int { return c.buffer.held }
 
 // Buffered is the number of messages that Take would return.
-func (c *Consumer) Buffered() int { return c.buffer.count }
+func (c *Consumer) Buffered() int { return c.buffer.queue.count }
 
 // Take hands out at most limit messages, in order per partition; 0: all there are.
 func (c *Consumer) Take(limit int) []Delivery {
-	if limit <= 0 || limit > c.buffer.count {
-		limit = c.buffer.count
+	if limit <= 0 || limit > c.Buffered() {
+		limit = c.Buffered()
 	}
-	if c.cfg.Shared {
-		return c.buffer.pop(limit)
+	if !c.cfg.Shared {
+		c.ordered.noteTaken(limit)
 	}
-	// Each run is a part of one range, and so of one partition.
-	for i, left := 0, limit; left > 0; i++ {
-		run := c.buffer.runs[i]
-		n := min(left, len(run))
-		c.tracks[run[0].Partition].processing += n
-		left -= n
-	}
-	return c.buffer.pop(limit)
+	return c.buffer.queue.pop(limit)
 }
 
 // Skipped returns the ranges the broker said were lost to retention before this
@@ -277,8 +202,8 @@ func (c *Consumer) Skipped() []call.Range {
 // Cancels returns requests whose answer is not wanted any more, since the last
 // call. The driver may drop them or let them run; it must still call Done.
 func (c *Consumer) Cancels() []uint64 {
-	out := c.cancels
-	c.cancels = nil
+	out := c.pulls.cancels
+	c.pulls.cancels = nil
 	return out
 }
 
@@ -290,91 +215,40 @@ func (c *Consumer) Processed(now model.Mono, d Delivery) { c.processed(now, &d, 
 func (c *Consumer) processed(now model.Mono, d *Delivery, watch *AckWatch) bool {
 	var counts bool
 	if c.cfg.Shared {
-		counts = c.processedShared(now, d, watch)
+		counts = c.shared.processedShared(now, d, watch)
 	} else {
-		counts = c.processedOrdered(now, d, watch)
+		counts = c.ordered.processedOrdered(now, d, watch)
 	}
 	c.stopRunning(now, d)
 	return counts
 }
 
-func (c *Consumer) processedOrdered(now model.Mono, d *Delivery, watch *AckWatch) bool {
-	t := c.findTrack(d.Partition)
-	if t == nil || t.processing == 0 {
-		return false
-	}
-	t.processing--
-	c.unhold(d)
-	i := t.open(d)
-	if i < 0 {
-		return false
-	}
-	if watch != nil {
-		c.watches = append(c.watches, watch)
-	}
-	t.handed[i].processed = true
-	c.advance(now, t)
-	// The broker sends nothing more until it has the ack of a message that it delivered in isolation.
-	// The messages after a redelivered one are isolated too, and arrive one at a time.
-	isolatedIsDone := t.isolated && len(t.handed) == 0
-	if isolatedIsDone || len(c.watches) > 0 {
-		c.FlushAcks(now)
-	}
-	return true
-}
-
-// advance makes ackable what has nothing unprocessed before it.
-func (c *Consumer) advance(now model.Mono, t *track) {
-	n := 0
-	for n < len(t.handed) && t.handed[n].processed {
-		t.upTo, t.generated, t.ackable = t.handed[n].offset+1, t.generation, true
-		n++
-	}
-	if n == 0 {
-		return
-	}
-	t.handed = t.handed[n:]
-	c.unacked += n
-	c.ackDue = min(c.ackDue, now.Add(c.cfg.AckInterval))
-	if c.unacked >= c.ackMessages() {
-		c.ackDue = now
-	}
-}
-
-// FlushAcks makes the ack of what was processed due at once.
-func (c *Consumer) FlushAcks(now model.Mono) {
-	if c.ackDue != model.Never {
-		c.ackDue = min(c.ackDue, now)
-	}
-}
-
 // Drop forgets what was received and not taken: after a seek of one's own. The
 // next pull begins at the cursors.
 func (c *Consumer) Drop() {
-	c.dropShared(func(*Delivery) bool { return c.cfg.Shared })
-	if c.cfg.KeyOrdered && !c.leaving {
-		c.disclaim(func(place, *holding) bool { return true }) // others may have what comes before it
+	if c.cfg.Shared {
+		c.shared.dropBuffered()
 	}
-	for _, t := range c.order {
-		c.dropHeld(t)
+	if c.cfg.KeyOrdered && !c.departure.hasBegun {
+		c.shared.disclaim(func(place, *holding) bool { return true }) // others may have what comes before it
 	}
-	c.droppedAtPull = c.pulls
+	c.ordered.dropAll()
 }
 
 // Leave acks what was processed, ends the session and makes the consumer Left.
 // What was not processed goes to another member at once.
 func (c *Consumer) Leave(now model.Mono) {
-	if c.leaving {
+	if c.departure.hasBegun {
 		return
 	}
-	c.leaving = true
+	c.departure.hasBegun = true
 	c.Drop()
-	c.FlushAcks(now)
-	if c.pullsOpen() {
-		c.cancelAt = max(now, max(c.pulledAt, c.overlap.lastSent).Add(arrivalTime))
-	}
-	if c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost && !c.recreated || (c.member == "" && c.pull.id == 0) {
-		c.left = true // there is no session to end
+	c.acks.finish(now)
+	c.pulls.cancelSoon(now)
+	isSessionGone := c.fatal != nil && c.fatal.Reason != model.ReasonObjectLost && !c.recreated
+	hasNotJoined := c.member == "" && c.pulls.request.id == 0
+	if isSessionGone || hasNotJoined {
+		c.departure.isDone = true // there is no session to end
 	}
 	c.stay()
 }
@@ -382,38 +256,22 @@ func (c *Consumer) Leave(now model.Mono) {
 // Poll returns the requests to make now.
 func (c *Consumer) Poll(now model.Mono) []Send {
 	var sends []Send
-	if !c.begun {
-		c.begun, c.lastBeat = true, now
-	}
-	if c.left || (c.fatal != nil && !c.leaving) {
+	c.heartbeat.start(now)
+	if c.hasEnded() {
 		return nil
 	}
 	c.refreshPrefetch(now)
-	if c.ackReady() <= now {
+	if c.acks.readyAt() <= now {
 		sends = append(sends, c.sendAck(now))
 	}
-	if c.nackReady() <= now {
+	if c.nacks.readyAt() <= now {
 		sends = append(sends, c.sendNack(now))
 	}
 	if c.extendReady() <= now {
 		sends = append(sends, c.sendExtend(now))
 	}
 	if c.pullReady() <= now {
-		if c.restart {
-			c.restartPulls()
-		}
-		c.overlap.credit = max(c.credit(), 1)
-		c.pull.id = c.nextID()
-		c.pulls++
-		c.pulling = c.pulls
-		c.claims.back = nil
-		c.pulledAt = now
-		if c.pull.failures == 0 {
-			c.firstPulledAt = now
-		}
-		c.renewed(now)
-		timeout := c.pullTimeout.begin(now, c.cfg.Wait, c.cfg.TryTimeout)
-		sends = append(sends, c.send(c.pull.id, timeout, c.newPull(c.sequence, c.overlap.credit)))
+		sends = append(sends, c.sendPull(now))
 	}
 	for c.aheadReady() <= now {
 		sends = append(sends, c.sendAhead(now))
@@ -421,16 +279,19 @@ func (c *Consumer) Poll(now model.Mono) []Send {
 	if c.beatReady() <= now {
 		sends = append(sends, c.sendHeartbeat(now))
 	}
-	if c.cancelAt <= now {
-		c.cancels, c.cancelAt = append(c.cancels, c.openPulls()...), model.Never
-	}
+	c.pulls.cancelIfDue(now)
 	if c.leaveReady() <= now {
-		c.leave.id = c.nextID()
-		sends = append(sends, c.send(c.leave.id, c.cfg.TryTimeout, &call.LeaveSubscription{
+		c.departure.request.id = c.nextID()
+		sends = append(sends, c.send(c.departure.request.id, c.cfg.TryTimeout, &call.LeaveSubscription{
 			Subscription: c.cfg.Subscription, Member: c.member,
 		}))
 	}
 	return sends
+}
+
+// hasEnded reports whether the consumer has nothing to send. One that has failed still leaves.
+func (c *Consumer) hasEnded() bool {
+	return c.departure.isDone || (c.fatal != nil && !c.departure.hasBegun)
 }
 
 func (c *Consumer) send(id uint64, timeout time.Duration, r call.Client) Send {
@@ -445,46 +306,24 @@ func (c *Consumer) nextID() uint64 {
 
 // Next is when to call Poll again, unless Processed, Leave or Done comes first.
 func (c *Consumer) Next() model.Mono {
-	if c.left || (c.fatal != nil && !c.leaving) {
+	if c.hasEnded() {
 		return model.Never
 	}
-	return min(c.ackReady(), c.nackReady(), c.extendReady(), c.pullReady(), c.aheadReady(), c.beatReady(),
-		c.leaveReady(), c.returnReady(), c.cancelAt)
-}
-
-func (c *Consumer) pullReady() model.Mono {
-	if c.pull.id != 0 { // the usual case, which Next meets after each message
-		return model.Never
-	}
-	if c.leaving || c.fatal != nil || !c.isBufferLow() || c.cfg.KeyOrdered && len(c.nacks) > 0 ||
-		len(c.overlap.ahead) > 0 ||
-		len(c.nacks) >= c.cfg.MaxBuffered { // each error text takes a request, and their leases run meanwhile
-		return model.Never
-	}
-	if !c.hasRoomForPull() {
-		return model.Never
-	}
-	return max(c.pull.next(), c.prefetchReady())
-}
-
-func (c *Consumer) ackReady() model.Mono {
-	if c.ack.id != 0 || c.ackDue == model.Never {
-		return model.Never
-	}
-	return max(c.ackDue, c.ack.at)
+	return min(c.acks.readyAt(), c.nacks.readyAt(), c.extendReady(), c.pullReady(), c.aheadReady(), c.beatReady(),
+		c.leaveReady(), c.returnReady(), c.pulls.cancelAt)
 }
 
 func (c *Consumer) leaveReady() model.Mono {
 	if c.stays() || !c.settled() {
 		return model.Never
 	}
-	return c.leave.next()
+	return c.departure.request.next()
 }
 
 // settled says that nothing keeps a consumer that leaves. The pull under way ends
 // first: until it has, it could join again.
 func (c *Consumer) settled() bool {
-	return c.leaving && len(c.nacks) == 0 && c.ackDue == model.Never && c.ack.id == 0 && !c.pullsOpen()
+	return c.departure.hasBegun && c.nacks.isEmpty() && c.acks.isIdle() && !c.pulls.isOpen()
 }
 
 // stays says that leaving does not end the session: a static member is expected back
@@ -495,47 +334,33 @@ func (c *Consumer) stays() bool { return c.cfg.Static || c.ousted }
 // stay ends a consumer whose session goes on.
 func (c *Consumer) stay() {
 	if c.stays() && c.settled() {
-		c.left = true
+		c.departure.isDone = true
 	}
 }
 
 // latest is the newest generation this consumer was told.
-func (c *Consumer) latest() (g model.Generation) {
-	g = c.newest
-	for _, t := range c.order {
-		g = max(g, t.generation)
-	}
-	return g
-}
+func (c *Consumer) latest() model.Generation { return max(c.shared.newest, c.ordered.newest()) }
 
 // Done brings a request's answer; see the package comment.
 func (c *Consumer) Done(now model.Mono, id uint64, result call.ClientResult, err *model.Error) {
 	switch id {
 	case 0:
-	case c.pull.id:
+	case c.pulls.request.id:
 		c.pulled(now, result, err)
-	case c.ack.id:
+	case c.acks.request.id:
 		c.acked(now, result, err)
-	case c.nack.id:
+	case c.nacks.request.id:
 		c.nacked(now, err)
-	case c.extend.id:
-		c.extended(now, err)
-	case c.beat.id:
+	case c.extends.request.id:
+		c.extends.done(now, &c.backoff, err)
+	case c.heartbeat.request.id:
 		c.beaten(now, result, err)
-	case c.leave.id:
-		c.leaveDone(now, err)
+	case c.departure.request.id:
+		c.departure.done(now, &c.backoff, err)
 	default:
-		c.overlap.store(id, result, err)
+		c.pulls.overlap.store(id, result, err)
 	}
 	c.advanceOverlap(now)
-	c.pruneWatches()
+	c.ordered.pruneWatches()
 	c.stay()
-}
-
-func (c *Consumer) leaveDone(now model.Mono, err *model.Error) {
-	if err != nil && judge(err) != final && c.leave.failures < 3 {
-		c.leave.failed(now, &c.backoff, err)
-		return
-	}
-	c.left = true // at worst the session ends by its timeout
 }

@@ -10,53 +10,55 @@ import (
 
 func (c *ConsumerConfig) controlsFlow() bool { return c.Handover && !c.Shared && c.Concurrency > 1 }
 
+// flow turns the limits of the buffer into the number of messages that the coordinator divides. It only reads the
+// parts that it refers to.
+type flow struct {
+	cfg      *ConsumerConfig
+	buffer   *buffer
+	ordered  *orderedMessages
+	batches  *batchSizer
+	prefetch *prefetcher
+
+	messageBytes map[model.Partition]int // the average of the partition's last range
+}
+
 // limitsKeys reports whether a key-ordered consumer has the coordinator limit each key, for the same reason.
-func (c *Consumer) limitsKeys() bool {
-	return c.cfg.KeyOrdered && c.waiting.speed != nil && c.waiting.speed.Handlers() > 1
+func (f *flow) limitsKeys() bool {
+	return f.cfg.KeyOrdered && f.prefetch.speed != nil && f.prefetch.speed.Handlers() > 1
 }
 
 // keyLimit is twice what a handler can have, because the coordinator refills a key at half of its limit.
 // A few keys whose handlers hang must leave room in the buffer.
-func (c *Consumer) keyLimit() int {
-	return max(1, min(2*c.waiting.speed.Share(), max(c.cfg.MaxBuffered/4, 2*c.waiting.speed.Batch())))
+func (f *flow) keyLimit() int {
+	return max(1, min(2*f.prefetch.speed.Share(), max(f.cfg.MaxBuffered/4, 2*f.prefetch.speed.Batch())))
 }
 
 // reservedMessages is the least that the coordinator reserves for a partition, in a buffer of that many messages.
-func (c *Consumer) reservedMessages(buffer int) int { return max(1, buffer/(2*c.reservedParts())) }
+func (f *flow) reservedMessages(buffer int) int { return max(1, buffer/(2*f.reservedParts())) }
 
 // reservedParts is the number of partitions that can be stuck at once, and one that is not.
-func (c *Consumer) reservedParts() int {
-	if c.flow.hasBatches { // one slow call can hold any number of partitions
-		return max(c.cfg.Concurrency, len(c.order))
+func (f *flow) reservedParts() int {
+	if f.batches.isOn() { // one slow call can hold any number of partitions
+		return max(f.cfg.Concurrency, len(f.ordered.order))
 	}
-	return c.cfg.Concurrency
+	return f.cfg.Concurrency
 }
 
 // isBufferLow reports whether the free part of the buffer is worth a pull.
-func (c *Consumer) isBufferLow() bool {
-	if c.cfg.controlsFlow() || c.limitsKeys() {
-		return c.cfg.MaxBuffered-c.held >= c.reservedMessages(c.cfg.MaxBuffered)
+func (f *flow) isBufferLow() bool {
+	if f.cfg.controlsFlow() || f.limitsKeys() {
+		return f.cfg.MaxBuffered-f.buffer.held >= f.reservedMessages(f.cfg.MaxBuffered)
 	}
-	return c.held < c.cfg.LowMark
+	return f.buffer.held < f.cfg.LowMark
 }
-
-// flow turns the limit on the buffer's bytes into the number of messages that the coordinator divides.
-type flow struct {
-	messageBytes map[model.Partition]int // the average of the partition's last range
-	hasBatches   bool                    // see HandleBatches
-	reserved     int                     // messages per partition or key, as of the last pull
-}
-
-// HandleBatches says that one call of the driver's handler can have messages of several partitions.
-func (c *Consumer) HandleBatches() { c.flow.hasBatches = true }
 
 // noteMessageSizes precedes the arrival of a response.
-func (c *Consumer) noteMessageSizes(r *decodedPull) {
-	if !c.cfg.controlsFlow() {
+func (f *flow) noteMessageSizes(r *decodedPull) {
+	if !f.cfg.controlsFlow() {
 		return
 	}
-	if c.flow.messageBytes == nil {
-		c.flow.messageBytes = map[model.Partition]int{}
+	if f.messageBytes == nil {
+		f.messageBytes = map[model.Partition]int{}
 	}
 	for _, ds := range r.ranges {
 		if len(ds) == 0 {
@@ -66,45 +68,37 @@ func (c *Consumer) noteMessageSizes(r *decodedPull) {
 		for i := range ds {
 			bytes += ds[i].Message.Size()
 		}
-		c.flow.messageBytes[ds[0].Partition] = bytes / len(ds)
+		f.messageBytes[ds[0].Partition] = bytes / len(ds)
 	}
 }
 
 // fittingMessages returns the size of the buffer, if the partitions in it go on with messages like their last ones.
-func (c *Consumer) fittingMessages() int {
+func (f *flow) fittingMessages() int {
 	// The coordinator applies the result to all partitions, so a few large messages must not lower it.
-	if c.heldBytes < c.cfg.MaxBufferedBytes/4 {
-		return c.cfg.MaxBuffered
+	if f.buffer.heldBytes < f.cfg.MaxBufferedBytes/4 {
+		return f.cfg.MaxBuffered
 	}
 	largest := 1
-	for _, t := range c.order {
+	for _, t := range f.ordered.order {
 		if len(t.handed) > 0 {
-			largest = max(largest, c.flow.messageBytes[t.partition])
+			largest = max(largest, f.messageBytes[t.partition])
 		}
 	}
 	// The last quarter of the bytes is the room that a pull needs for its response.
-	return max(1, min(c.cfg.MaxBuffered, c.cfg.MaxBufferedBytes/4*3/largest))
+	return max(1, min(f.cfg.MaxBuffered, f.cfg.MaxBufferedBytes/4*3/largest))
 }
 
-// flowControl returns the limits of a pull that is being sent.
-func (c *Consumer) flowControl() call.FlowControl {
-	if c.limitsKeys() {
-		c.flow.reserved = max(1, c.keyLimit()/2)
-		handlers := min(c.waiting.speed.Handlers(), c.cfg.MaxBuffered)
-		return call.FlowControl{Buffer: uint32(c.keyLimit() * handlers), Concurrency: uint32(handlers)}
+// limits returns those of a pull that is being sent, and the messages that they reserve for a partition or key.
+func (f *flow) limits() (_ call.FlowControl, reserved int) {
+	if f.limitsKeys() {
+		handlers := min(f.prefetch.speed.Handlers(), f.cfg.MaxBuffered)
+		limits := call.FlowControl{Buffer: uint32(f.keyLimit() * handlers), Concurrency: uint32(handlers)}
+		return limits, max(1, f.keyLimit()/2)
 	}
-	if !c.cfg.controlsFlow() {
-		return call.FlowControl{}
+	if !f.cfg.controlsFlow() {
+		return call.FlowControl{}, 0
 	}
-	buffer := c.fittingMessages()
-	c.flow.reserved = c.reservedMessages(buffer)
-	return call.FlowControl{Buffer: uint32(buffer), Concurrency: uint32(min(c.reservedParts(), c.cfg.MaxBuffered))}
-}
-
-// ackMessages is the number of processed messages that make an ack due at once.
-func (c *Consumer) ackMessages() int {
-	if c.flow.reserved == 0 {
-		return c.cfg.AckMessages
-	}
-	return min(c.cfg.AckMessages, c.flow.reserved) // a partition or key gets more only when its messages are acked
+	messages := f.fittingMessages()
+	limits := call.FlowControl{Buffer: uint32(messages), Concurrency: uint32(min(f.reservedParts(), f.cfg.MaxBuffered))}
+	return limits, f.reservedMessages(messages)
 }

@@ -16,143 +16,171 @@ const (
 	pausedHeartbeat  = time.Second
 )
 
-// heartbeat is the latest request that extended the leases of all held messages.
+// heartbeat times the requests that renew the session and extend the leases of all held messages.
 type heartbeat struct {
-	sent       model.Mono
+	cfg       *ConsumerConfig
+	request   task
+	last      sentHeartbeat
+	isStarted bool
+	renewedAt model.Mono // when the last request that renewed the session was made
+	isPlain   bool       // the next heartbeat extends no lease: the last one was refused
+}
+
+// sentHeartbeat is what a heartbeat said, which its response refers to.
+type sentHeartbeat struct {
+	at         model.Mono
 	offsets    []call.PartitionOffset
 	deliveries []uint64 // shared mode: by offset
 	report     call.MemberReport
-	responses  uint64 // Consumer.responses when it was sent
+	responses  uint64 // puller.responses when it was sent
+}
+
+// start begins the first interval. Later calls do nothing.
+func (h *heartbeat) start(now model.Mono) {
+	if !h.isStarted {
+		h.isStarted = true
+		h.renewedAt = now
+	}
+}
+
+// renewed notes a request that renews the session. With handovers it replaces no heartbeat, because it neither extends
+// the leases nor returns the assignment.
+func (h *heartbeat) renewed(now model.Mono) {
+	if !h.cfg.Handover {
+		h.renewedAt = now
+	}
+}
+
+// regularAt is when the next heartbeat is due if nothing is urgent.
+func (h *heartbeat) regularAt(hasWaiting, isPaused bool) model.Mono {
+	interval := h.cfg.SessionTimeout / 3
+	switch {
+	case !h.cfg.Handover || !hasWaiting:
+	case isPaused:
+		interval = min(interval, pausedHeartbeat)
+	default:
+		interval = min(interval, waitingHeartbeat)
+	}
+	return max(h.request.at, h.renewedAt.Add(interval))
+}
+
+// begin notes a heartbeat that is being sent.
+func (h *heartbeat) begin(id uint64, beat sentHeartbeat) {
+	h.request.id = id
+	h.renewedAt = beat.at
+	h.last = beat
+}
+
+// succeeded reports whether the heartbeat named the leases.
+func (h *heartbeat) succeeded() (namedLeases bool) {
+	namedLeases = !h.isPlain
+	h.isPlain = false
+	h.request.succeeded()
+	return namedLeases
 }
 
 // beatReady is when to send the next heartbeat. A pull in flight renews the session when it arrives and while it
 // waits, but whether it arrived is not known before its answer.
 func (c *Consumer) beatReady() model.Mono {
-	if c.leaving || c.member == "" || c.ousted || c.beat.id != 0 {
+	if c.departure.hasBegun || c.member == "" || c.ousted || c.heartbeat.request.id != 0 {
 		return model.Never
 	}
-	if c.beatNow || c.hasRelease() || c.canDrainMore() {
-		return c.beat.at
+	if c.handlers.needsHeartbeat || c.ordered.hasRelease() || c.canDrainMore() {
+		return c.heartbeat.request.at
 	}
-	return max(c.beat.at, c.lastBeat.Add(c.beatInterval()))
-}
-
-func (c *Consumer) beatInterval() time.Duration {
-	interval := c.cfg.SessionTimeout / 3
-	switch {
-	case !c.cfg.Handover || !c.hasWaiting():
-		return interval
-	case c.handlers.paused:
-		return min(interval, pausedHeartbeat)
-	}
-	return min(interval, waitingHeartbeat)
-}
-
-// renewed notes a request that renews the session. With handovers it replaces no heartbeat, because it neither extends
-// the leases nor returns the assignment.
-func (c *Consumer) renewed(now model.Mono) {
-	if !c.cfg.Handover {
-		c.lastBeat = now
-	}
+	return c.heartbeat.regularAt(c.buffer.waiting() > 0, c.handlers.paused)
 }
 
 func (c *Consumer) sendHeartbeat(now model.Mono) Send {
-	c.beat.id = c.nextID()
-	c.lastBeat = now
-	c.beatNow = false
-	r := call.ExtendLease{Subscription: c.cfg.Subscription, Member: c.member, Generation: c.latest()}
-	r.Offsets, r.Deliveries = c.leased()
-	c.heartbeat = heartbeat{sent: now, offsets: r.Offsets, deliveries: r.Deliveries, responses: c.responses}
-	if !c.cfg.Handover {
-		return c.send(c.beat.id, c.cfg.TryTimeout, &r)
+	beat := sentHeartbeat{at: now, responses: c.pulls.responses}
+	switch {
+	case c.heartbeat.isPlain:
+	case c.cfg.Shared:
+		beat.offsets, beat.deliveries = c.shared.claimed()
+	default:
+		beat.offsets = c.ordered.leased()
 	}
-	c.heartbeat.report = c.report()
-	c.heartbeat.report.Drain = c.reportDrain()
-	c.heartbeat.report.Handlers = c.reportHandlers(now)
+	if c.cfg.Handover {
+		beat.report = c.report(now)
+	}
+	id := c.nextID()
+	c.heartbeat.begin(id, beat)
+	c.handlers.needsHeartbeat = false
+
+	r := call.ExtendLease{Subscription: c.cfg.Subscription, Member: c.member, Generation: c.latest(),
+		Offsets: beat.offsets, Deliveries: beat.deliveries}
+	if !c.cfg.Handover {
+		return c.send(id, c.cfg.TryTimeout, &r)
+	}
 	// A short timeout leaves time to try another node before the handlers must stop.
 	timeout := min(c.cfg.TryTimeout, max(c.cfg.SessionTimeout/3, minHeartbeatTimeout))
-	return c.send(c.beat.id, timeout, &call.MemberHeartbeat{ExtendLease: r, Report: c.heartbeat.report})
+	return c.send(id, timeout, &call.MemberHeartbeat{ExtendLease: r, Report: beat.report})
 }
 
-// leased names the last message held of each partition: with it, the leases of
-// all before it are extended, for as long as this consumer works on them. In
-// mode shared it names all.
-func (c *Consumer) leased() (out []call.PartitionOffset, deliveries []uint64) {
-	if c.cfg.Shared {
-		return c.claimed()
+func (c *Consumer) report(now model.Mono) call.MemberReport {
+	r := call.MemberReport{
+		Generation: c.handlers.generation,
+		Stale:      c.handlers.stalePartitions(),
+		Released:   c.ordered.releases(),
 	}
-	for _, t := range c.order {
-		if n := len(t.handed); n > 0 && !c.plain {
-			out = append(out, call.PartitionOffset{Partition: t.partition, Offset: t.handed[n-1].offset})
-		}
+	if c.drain != nil {
+		r.Drain = c.drain.report(c.cfg.Started, c.ordered.busyPartitions(), &c.shared.held)
 	}
-	return out, nil
+	r.Handlers = c.reportHandlers(now)
+	return r
 }
 
 // beaten handles a heartbeat's answer.
 func (c *Consumer) beaten(now model.Mono, result call.ClientResult, err *model.Error) {
 	if err != nil {
-		c.beat.failed(now, &c.backoff, err)
+		c.heartbeat.request.failed(now, &c.backoff, err)
 		c.heartbeatFailed(err)
 		return
 	}
-	wasPlain := c.plain
-	c.plain = false
-	c.beat.succeeded()
+	namedLeases := c.heartbeat.succeeded()
 	r, ok := result.(*call.MemberHeartbeatResult)
 	switch {
 	case !ok:
 	case r.Assignment == nil: // from a node of release 0.7.0 whose catalog lags
-		c.confirm(c.cfg.SessionTimeout)
-	case wasPlain || r.Assignment.ValidFor <= 0:
+		c.handlers.confirm(&c.heartbeat.last, c.cfg.SessionTimeout)
+	case !namedLeases || r.Assignment.ValidFor <= 0:
 		// The response does not say that all leases still hold.
 		c.assign(now, r.Assignment)
-		c.beat.at = now.Add(c.cfg.MinBackoff)
-		c.beatNow = true
+		c.heartbeat.request.at = now.Add(c.cfg.MinBackoff)
+		c.handlers.needsHeartbeat = true
 	default:
 		c.assign(now, r.Assignment)
 		c.cfg.SessionTimeout = r.Assignment.ValidFor
-		c.confirm(r.Assignment.ValidFor)
+		c.handlers.confirm(&c.heartbeat.last, r.Assignment.ValidFor)
 	}
 }
 
 func (c *Consumer) heartbeatFailed(err *model.Error) {
 	if judge(err) != final {
-		c.beatNow = c.beatNow || c.cfg.Handover
+		c.handlers.needsHeartbeat = c.handlers.needsHeartbeat || c.cfg.Handover
 		return
 	}
-	if c.responses != c.heartbeat.responses {
+	if c.pulls.responses != c.heartbeat.last.responses {
 		// A pull may have begun a new session meanwhile, whose messages the error is not about.
-		c.beatNow = true
+		c.handlers.needsHeartbeat = true
 		return
 	}
-	if err.Reason == model.ReasonFenced && len(c.heartbeat.offsets) > 0 {
-		c.dropRefusedRuns()
-		c.plain = true // the leases may have ended, or the session: ask for the session alone
-		c.beatNow = true
+	if err.Reason == model.ReasonFenced && len(c.heartbeat.last.offsets) > 0 {
+		if !c.cfg.Shared {
+			c.ordered.dropRefused(c.heartbeat.last.offsets)
+		}
+		c.heartbeat.isPlain = true // the leases may have ended, or the session: ask for the session alone
+		c.handlers.needsHeartbeat = true
 		return
 	}
 	// The session is over: others own the partitions by now. The next pull joins again.
 	c.endSession()
-	c.restart = true
-}
-
-// dropRefusedRuns forgets the partitions of an ordered heartbeat that was refused for all of them. They have moved,
-// or their messages come again.
-func (c *Consumer) dropRefusedRuns() {
-	if c.cfg.Shared {
-		return
-	}
-	for _, named := range c.heartbeat.offsets {
-		c.dropHeld(c.tracks[named.Partition])
-	}
+	c.pulls.sequence.restart = true
 }
 
 // endSession forgets the messages and partitions of a session that is over.
 func (c *Consumer) endSession() {
 	c.Drop()
 	c.handlers.validUntil = 0
-	for _, t := range c.order {
-		c.lose(t.partition, c.latest()+1)
-	}
+	c.ordered.loseAll()
 }

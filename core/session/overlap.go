@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -39,103 +40,86 @@ func (o *overlap) store(id uint64, result call.ClientResult, err *model.Error) {
 	}
 }
 
-func (c *Consumer) pullsOpen() bool { return c.pull.id != 0 || len(c.overlap.ahead) > 0 }
-
-// openPulls returns the IDs of the pulls without a response.
-func (c *Consumer) openPulls() (ids []uint64) {
-	if c.pull.id != 0 {
-		ids = append(ids, c.pull.id)
+// credit returns the number of messages that another pull may ask for, if the consumer has room for so many.
+func (p *puller) credit(room int) int {
+	free := room
+	if p.request.id != 0 {
+		free -= p.overlap.credit
 	}
-	for _, a := range c.overlap.ahead {
-		if !a.done {
-			ids = append(ids, a.id)
-		}
+	for i := range p.overlap.ahead {
+		free -= p.overlap.ahead[i].credit
 	}
-	return ids
-}
-
-// credit returns the number of messages that another pull may ask for.
-func (c *Consumer) credit() int {
-	free := min(c.cfg.MaxBuffered-c.held, c.prefetchRoom())
-	if c.pull.id != 0 {
-		free -= c.overlap.credit
+	if p.overlap.size > 0 {
+		free = min(free, p.overlap.size)
 	}
-	for i := range c.overlap.ahead {
-		free -= c.overlap.ahead[i].credit
-	}
-	if c.overlap.size > 0 {
-		free = min(free, c.overlap.size)
-	}
-	return min(free, int(c.cfg.MaxMessages))
-}
-
-func (c *Consumer) newPull(sequence uint64, messages int) *call.Pull {
-	return &call.Pull{Subscription: c.cfg.Subscription, Member: c.member, Static: c.cfg.Static, PullSequence: sequence,
-		MaxMessages: uint32(messages), MaxBytes: uint32(c.pullSize.limit), Wait: c.cfg.Wait, Started: c.cfg.Started,
-		FlowControl: c.flowControl()}
+	return min(free, int(p.cfg.MaxMessages))
 }
 
 // noteBacklog sizes the next pulls by an accepted response, so that they do not reserve much more
 // than max_bytes lets them bring. On a slow link, pulls that overlap would all time out.
-func (c *Consumer) noteBacklog(now model.Mono, r *decodedPull) {
-	if r.More && !c.pullSize.isLinkBusy && now.Sub(c.pulledAt) < c.cfg.TryTimeout/(maxAhead+1) {
-		c.overlap.size = max(len(r.all)+len(r.all)/4, c.cfg.MaxBuffered/(maxAhead+1), 1)
+func (p *puller) noteBacklog(now model.Mono, r *decodedPull) {
+	if r.More && !p.size.isLinkBusy && now.Sub(p.sentAt) < p.cfg.TryTimeout/(maxAhead+1) {
+		p.overlap.size = max(len(r.all)+len(r.all)/4, p.cfg.MaxBuffered/(maxAhead+1), 1)
 	}
 }
 
-// aheadReady is when to send a pull behind the current one: once a good part of one fits.
-func (c *Consumer) aheadReady() model.Mono {
-	o := &c.overlap
-	if o.size == 0 || c.pull.id == 0 || len(o.ahead) == maxAhead || c.restart || c.leaving || len(c.nacks) > 0 ||
-		c.credit() < min(max(c.cfg.MaxBuffered/(maxAhead+1), 1), int(c.cfg.MaxMessages)) {
-		return model.Never
-	}
-	if !c.hasRoomForPull() {
-		return model.Never
-	}
-	return 0
+// mayOverlap reports whether another pull may follow the current one, if there is room for it.
+func (p *puller) mayOverlap() bool {
+	return p.overlap.size > 0 && p.request.id != 0 && len(p.overlap.ahead) < maxAhead && !p.sequence.restart
 }
 
-func (c *Consumer) sendAhead(now model.Mono) Send {
-	o := &c.overlap
-	c.pulls++
-	a := aheadPull{id: c.nextID(), number: c.pulls, sequence: c.sequence + uint64(len(o.ahead)) + 1,
-		credit: c.credit(), sent: now}
-	o.ahead, o.lastSent = append(o.ahead, a), now
-	pull := c.newPull(a.sequence, a.credit)
+// isWorthOverlap reports whether a good part of a pull fits.
+func (p *puller) isWorthOverlap(room int) bool {
+	return p.credit(room) >= min(max(p.cfg.MaxBuffered/(maxAhead+1), 1), int(p.cfg.MaxMessages))
+}
+
+// beginAhead is begin for a pull behind the current one.
+func (p *puller) beginAhead(now model.Mono, id uint64, room int) (*call.Pull, time.Duration) {
+	o := &p.overlap
+	p.sequence.last++
+	a := aheadPull{id: id, number: p.sequence.last, sequence: p.sequence.next + uint64(len(o.ahead)) + 1,
+		credit: p.credit(room), sent: now}
+	o.ahead = append(o.ahead, a)
+	o.lastSent = now
+	pull := p.newPull(a.sequence, a.credit)
 	pull.Ahead = true
-	return c.send(a.id, c.pullTimeout.limit, pull)
+	return pull, p.timeout.limit
 }
 
-// advanceOverlap makes the next pull the current one, or discards the pulls that no longer follow.
-func (c *Consumer) advanceOverlap(now model.Mono) {
-	o := &c.overlap
-	for c.pull.id == 0 && len(o.ahead) > 0 {
-		a := o.ahead[0]
-		follows := a.sequence == c.sequence && !c.restart && !c.leaving && c.fatal == nil
+// promote makes the next pull the current one if there is none, and discards the pulls that no longer follow.
+// It returns the promoted pull if that has its outcome already. Without isWanted, no pull follows.
+func (p *puller) promote(isWanted bool) (a aheadPull, hasOutcome bool) {
+	o := &p.overlap
+	for p.request.id == 0 && len(o.ahead) > 0 {
+		a = o.ahead[0]
+		follows := isWanted && a.sequence == p.sequence.next && !p.sequence.restart
 		if !follows && !a.done {
-			return
+			return aheadPull{}, false
 		}
 		o.ahead = slices.Delete(o.ahead, 0, 1)
 		if !follows {
-			c.discard(&a)
+			// If it was served, the coordinator is ahead of the consumer.
+			p.sequence.restart = p.sequence.restart || !a.wasDeclined()
 			continue
 		}
-		c.pull.id, c.pulling, o.credit = a.id, a.number, a.credit
-		c.firstPulledAt = a.sent
-		if c.pulledAt, c.pullTimeout.began = a.sent, a.sent; a.done {
-			c.pulled(now, a.result, a.err)
-		}
+		p.request.id = a.id
+		p.sequence.current = a.number
+		o.credit = a.credit
+		p.firstSentAt = a.sent
+		p.sentAt = a.sent
+		p.timeout.began = a.sent
+		return a, a.done
 	}
-	if !c.pullsOpen() {
-		c.cancelAt = model.Never
+	if !p.isOpen() {
+		p.cancelAt = model.Never
 	}
+	return aheadPull{}, false
 }
 
-// discard drops the outcome of a pull. If it was served, the coordinator is ahead of the consumer.
-func (c *Consumer) discard(a *aheadPull) {
-	if r, ok := c.Decode(a.result).(*decodedPull); a.err == nil && ok && r.Declined {
-		return
+func (a *aheadPull) wasDeclined() bool {
+	r, _ := a.result.(*call.PullResult)
+	if decoded, ok := a.result.(*decodedPull); ok {
+		r = decoded.PullResult
 	}
-	c.restart = true
+	return a.err == nil && r != nil && r.Declined
 }

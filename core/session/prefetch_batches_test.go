@@ -60,7 +60,7 @@ func TestKeysBehindALongBatchGoAtOnceAndStayAway(t *testing.T) {
 		t.Fatalf("the nack is %+v; want the 4 unstarted messages", nack)
 	}
 	c.Done(now, id, &call.Empty{}, nil)
-	if at := c.prefetchReady(); at != now.Add(prefetch.Target) {
+	if at := c.prefetch.readyAt(); at != now.Add(prefetch.Target) {
 		t.Fatalf("the next pull is due in %v; want %v", at.Sub(now), prefetch.Target)
 	}
 }

@@ -38,7 +38,7 @@ func TestAnIdleHandlerPullsBesideLongKeys(t *testing.T) {
 		c.BeginCall(now)
 	}
 	c.refreshPrefetch(now)
-	if at := c.prefetchReady(); at > now {
+	if at := c.prefetch.readyAt(); at > now {
 		t.Fatalf("the idle handler's pull is due in %v", at.Sub(now))
 	}
 }

@@ -54,14 +54,14 @@ func (s *pullSize) timedOut() (wasLarge bool) {
 	return wasLarge
 }
 
-// adaptToLink sets the size and timeout of the next pull by the outcome of the current one. r is nil after an error.
-func (c *Consumer) adaptToLink(now model.Mono, r *decodedPull, err *model.Error) {
-	ranOutOfTime := c.pullTimeout.end(now, err != nil)
+// adaptToLink sets the size and timeout of the next pull by the outcome of the current one.
+func (p *puller) adaptToLink(now model.Mono, r *decodedPull, err *model.Error) {
+	ranOutOfTime := p.timeout.end(now, err != nil)
 	// A node that waits for a leader until the deadline gives a reason.
 	if ranOutOfTime && err.Reason == "" {
 		// Only an ordered consumer can give up a response without using an attempt of its messages.
-		wasLarge := c.pullSize.timedOut()
-		c.restart = c.restart || (wasLarge && !c.cfg.Shared)
+		wasLarge := p.size.timedOut()
+		p.sequence.restart = p.sequence.restart || (wasLarge && !p.cfg.Shared)
 	}
 	if err != nil || r == nil || r.Declined {
 		return
@@ -72,5 +72,5 @@ func (c *Consumer) adaptToLink(now model.Mono, r *decodedPull, err *model.Error)
 			bytes += len(v)
 		}
 	}
-	c.pullSize.received(bytes, now.Sub(c.pulledAt))
+	p.size.received(bytes, now.Sub(p.sentAt))
 }

@@ -22,8 +22,8 @@ var keyless = keyHash(nil)
 // keyHash is what a broker tells keys apart by: what it takes back is known by it.
 func keyHash(key []byte) uint32 { return uint32(batch.KeyHash(key) >> 32) }
 
-func (c *Consumer) keyOf(d *Delivery) uint32 {
-	if !c.cfg.KeyOrdered {
+func (m *sharedMessages) keyOf(d *Delivery) uint32 {
+	if !m.cfg.KeyOrdered {
 		return keyless
 	}
 	return keyHash(d.Message.Key)
@@ -36,7 +36,7 @@ func (h *holding) precedes(at, other place, o *holding) bool {
 
 // Recalls rises whenever messages taken may have ceased to count: as long as it
 // stands, Begin need not be asked.
-func (c *Consumer) Recalls() uint64 { return c.recalls }
+func (c *Consumer) Recalls() uint64 { return c.buffer.recalls }
 
 // Begin says whether a message taken still counts. One that does not, for it comes
 // again or is another member's, is forgotten: nothing more is to be said of it.
@@ -44,25 +44,15 @@ func (c *Consumer) Begin(d Delivery) bool { return c.begin(&d) }
 
 func (c *Consumer) begin(d *Delivery) bool {
 	if c.cfg.Shared {
-		if c.holds(d) {
-			return true
-		}
-		c.unhold(d)
-		return false
+		return c.shared.begin(d)
 	}
-	t := c.findTrack(d.Partition) // there is one: the message was taken
-	if t.open(d) >= 0 {
-		return true
-	}
-	t.processing--
-	c.unhold(d)
-	return false
+	return c.ordered.begin(d)
 }
 
 // displace makes room for what a delivery brings. A message that is given anew, its
 // lease having ended, replaces what is held of it; where keys are kept in order what
 // followed it of its key has come back with it.
-func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
+func (m *sharedMessages) displace(delivery uint64, ranges [][]Delivery) {
 	type line struct {
 		partition model.Partition
 		key       uint32
@@ -72,16 +62,16 @@ func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
 		for i := range ds {
 			d := &ds[i]
 			at := place{d.Partition, d.Offset}
-			old := c.claims.held.get(at)
+			old := m.held.get(at)
 			there := old != nil
 			if there && old.delivery != delivery {
-				c.claims.held.remove(at)
+				m.held.remove(at)
 				anew = true
 			}
-			if !c.cfg.KeyOrdered || !there && d.Attempt == 1 {
+			if !m.cfg.KeyOrdered || !there && d.Attempt == 1 {
 				continue
 			}
-			of := line{d.Partition, c.keyOf(d)}
+			of := line{d.Partition, m.keyOf(d)}
 			if first, known := back[of]; of.key != keyless && (!known || d.Offset < first) {
 				back[of] = d.Offset
 			}
@@ -90,7 +80,7 @@ func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
 	if !anew && len(back) == 0 {
 		return
 	}
-	c.disclaim(func(at place, h *holding) bool {
+	m.disclaim(func(at place, h *holding) bool {
 		first, there := back[line{at.partition, h.key}]
 		return there && first < at.offset && h.delivery != delivery
 	})
@@ -98,54 +88,54 @@ func (c *Consumer) displace(delivery uint64, ranges [][]Delivery) {
 
 // disclaim forgets messages of a shared subscription that are not this consumer's
 // any more.
-func (c *Consumer) disclaim(which func(place, *holding) bool) {
-	for at, h := range c.claims.held.all {
+func (m *sharedMessages) disclaim(which func(place, *holding) bool) {
+	for at, h := range m.held.all {
 		if which(at, h) {
-			c.claims.held.remove(at)
+			m.held.remove(at)
 		}
 	}
-	c.dropUnheld()
+	m.dropUnheld()
 }
 
 // dropUnheld leaves in the buffer what counts.
-func (c *Consumer) dropUnheld() {
-	c.dropFromBuffer(func(d *Delivery) bool { return !c.holds(d) })
-	c.recalls++
+func (m *sharedMessages) dropUnheld() {
+	m.buffer.drop(func(d *Delivery) bool { return !m.holds(d) })
+	m.buffer.recalls++
 }
 
 // recall voids what follows a nacked message of its key.
-func (c *Consumer) recall(d *Delivery) {
-	nacked := recall{place{d.Partition, d.Offset}, holding{key: c.keyOf(d)}}
+func (m *sharedMessages) recall(d *Delivery) {
+	nacked := recall{place{d.Partition, d.Offset}, holding{key: m.keyOf(d)}}
 	if nacked.key == keyless {
 		return
 	}
-	c.claims.back = append(c.claims.back, nacked)
-	for at, h := range c.claims.held.all {
+	m.back = append(m.back, nacked)
+	for at, h := range m.held.all {
 		if nacked.precedes(nacked.place, at, h) {
 			h.void = true
 		}
 	}
-	c.dropUnheld()
+	m.dropUnheld()
 }
 
 // recalled lets go of what came back with the nacks, now that all are answered.
-func (c *Consumer) recalled() {
-	if c.cfg.KeyOrdered && len(c.nacks) == 0 {
-		c.disclaim(func(_ place, h *holding) bool { return h.void })
+func (m *sharedMessages) recalled() {
+	if m.cfg.KeyOrdered {
+		m.disclaim(func(_ place, h *holding) bool { return h.void })
 	}
 }
 
 // crossed says that a pull's answer may have been made before a nack took effect: it
 // brings what follows the message given back, and not that one. Made again, after the
 // nack's answer, the same pull brings what is left of it.
-func (c *Consumer) crossed(ranges [][]Delivery) bool {
-	for _, nacked := range c.claims.back {
+func (m *sharedMessages) crossed(ranges [][]Delivery) bool {
+	for _, nacked := range m.back {
 		follows, again := false, false
 		for _, ds := range ranges {
 			for i := range ds {
 				at := place{ds[i].Partition, ds[i].Offset}
 				again = again || at == nacked.place
-				follows = follows || nacked.precedes(nacked.place, at, &holding{key: c.keyOf(&ds[i])})
+				follows = follows || nacked.precedes(nacked.place, at, &holding{key: m.keyOf(&ds[i])})
 			}
 		}
 		if follows && !again {

@@ -54,7 +54,7 @@ func TestANackTakesTheKeyAlong(t *testing.T) {
 		t.Fatalf("%d held, the next pull at %v", c.Held(), c.pullReady())
 	}
 	for range 2 * giveUpAfter {
-		c.Done(now, c.nack.id, nil, model.Errorf(model.Unavailable, "no answer"))
+		c.Done(now, c.nacks.request.id, nil, model.Errorf(model.Unavailable, "no answer"))
 		now = now.Add(4 * time.Second)
 		sends := c.Poll(now)
 		for _, s := range sends {
@@ -71,8 +71,8 @@ func TestANackTakesTheKeyAlong(t *testing.T) {
 			}
 		}
 	}
-	c.Done(now, c.nack.id, &call.Empty{}, nil)
-	if held, _ := c.claimed(); len(held) != 1 || held[0].Offset != 14 {
+	c.Done(now, c.nacks.request.id, &call.Empty{}, nil)
+	if held, _ := c.shared.claimed(); len(held) != 1 || held[0].Offset != 14 {
 		t.Fatalf("held: %v", held)
 	}
 }
@@ -134,8 +134,8 @@ func TestWhatWasDealtBeforeANackOrASeek(t *testing.T) {
 	gave := func(g model.Generation, from model.Offset) []Delivery {
 		c.Poll(now) // a pull is under way, if it was not
 		r := &call.PullResult{Member: "a", Generation: g, Ranges: []call.PulledRange{handful(from)},
-			Continuations: []call.Continuation{{Fence: g, Nack: c.nackings}}}
-		c.Done(now, c.pull.id, r, nil)
+			Continuations: []call.Continuation{{Fence: g, Nack: c.nacks.sequence}}}
+		c.Done(now, c.pulls.request.id, r, nil)
 		return c.Take(0)
 	}
 	old := gave(2, 10)
@@ -148,7 +148,7 @@ func TestWhatWasDealtBeforeANackOrASeek(t *testing.T) {
 		t.Fatal("the old delivery counts, or the new one does not")
 	}
 	c.Processed(now, old[3])
-	if i := c.tracks[0].open(&anew[2]); i < 0 {
+	if i := c.ordered.tracks[0].open(&anew[2]); i < 0 {
 		t.Fatal("the old delivery was taken for the new one")
 	}
 	stood := c.Recalls()

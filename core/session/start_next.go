@@ -10,20 +10,35 @@ import "github.com/tapedeck/tapedeck/core/model"
 // It has then also taken the place of EndCall and BeginCall.
 // The driver must call Poll by pollAt, or by the earlier result of Next.
 func (c *Consumer) StartNext(now model.Mono, finished, next *Delivery) (pollAt model.Mono, ok bool) {
+	if c.cfg.Shared || c.drain != nil {
+		return 0, false
+	}
+	began, ok := c.ordered.startNext(now, finished, next)
+	if !ok {
+		return 0, false
+	}
+	if speed := c.prefetch.speed; speed != nil {
+		speed.Continue(now, began)
+	}
+	return min(c.acks.readyAt(), c.pullReady(), c.aheadReady()), true
+}
+
+// startNext also returns when the finished message had started.
+func (m *orderedMessages) startNext(now model.Mono, finished, next *Delivery) (began model.Mono, ok bool) {
 	isSameRun := finished.Partition == next.Partition && finished.Generation == next.Generation
-	if c.cfg.Shared || !finished.running || !isSameRun {
+	if !finished.running || !isSameRun {
 		return 0, false
 	}
 	// These need a look at each message.
-	if len(c.watches) > 0 || len(c.handlers.skipped) > 0 || c.drain != nil || c.handlers.paused {
+	if len(m.watches) > 0 || len(m.handlers.skipped) > 0 || m.handlers.paused {
 		return 0, false
 	}
-	o := c.handlers.of(next.Partition)
+	o := m.handlers.of(next.Partition)
 	isSettled := o.owned && o.handover == 0 && next.Generation >= o.fence
-	if !isSettled || now >= c.handlers.validUntil {
+	if !isSettled || now >= m.handlers.validUntil {
 		return 0, false
 	}
-	t := c.findTrack(next.Partition)
+	t := m.findTrack(next.Partition)
 	if len(t.handed) < 2 || !t.handed[0].isOpen(finished) || !t.handed[1].isOpen(next) {
 		return 0, false
 	}
@@ -32,12 +47,11 @@ func (c *Consumer) StartNext(now model.Mono, finished, next *Delivery) (pollAt m
 	finished.running = false
 	next.running = true
 	t.processing--
-	c.unhold(finished)
-	if speed := c.waiting.speed; speed != nil {
-		speed.Continue(now, t.startedAt)
-	}
-	c.noteStarted(now, next)
+	m.buffer.unhold(finished)
+	m.buffer.noteStarted(next)
+	began = t.startedAt
+	t.startedAt = now
 	t.handed[0].processed = true
-	c.advance(now, t)
-	return min(c.ackReady(), c.pullReady(), c.aheadReady()), true
+	m.advance(now, t)
+	return began, true
 }

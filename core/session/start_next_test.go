@@ -85,7 +85,7 @@ func TestStartNextDeclinesWithoutAChange(t *testing.T) {
 				t.Fatal("the message was started")
 			}
 			for _, consumer := range []*Consumer{s.c, untouched.c} { // the last lookups are no state
-				consumer.lastTrack, consumer.handlers.last = nil, nil
+				consumer.ordered.lastTrack, consumer.handlers.last = nil, nil
 			}
 			if !finished.running || next.running || !reflect.DeepEqual(s.c, untouched.c) {
 				t.Error("the state has changed")

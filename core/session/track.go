@@ -4,118 +4,75 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// decodedPull is a pull's response with the messages of each range.
-type decodedPull struct {
-	*call.PullResult
-	all    []Delivery
-	ranges [][]Delivery // parts of all
-	bytes  int          // of all
-	err    *model.Error
+// orderedMessages knows which messages of an ordered subscription count, and how far each partition can be acked.
+type orderedMessages struct {
+	cfg      *ConsumerConfig
+	sequence *pullSequence
+	acks     *ackSchedule
+	buffer   *buffer
+	handlers *handlers
+
+	tracks    map[model.Partition]*track
+	order     []*track // tracks by partition
+	lastTrack *track   // spares most messages two lookups in tracks
+	acking    []acking // what the ack under way says
+	watches   []*AckWatch
 }
 
-// Decode does the costly part of Done in advance, and returns the result to pass to Done. Unlike the
-// other methods it may be called concurrently, so that a driver need not hold its lock meanwhile.
-func (c *Consumer) Decode(result call.ClientResult) call.ClientResult {
-	r, ok := result.(*call.PullResult)
-	if !ok || r == nil {
-		return result
-	}
-	count := 0
-	for _, x := range r.Ranges {
-		for _, v := range x.Batches {
-			first, end := v.Span(x.From, cmp.Or(x.To, v.Next()))
-			count += end - first
-		}
-	}
-	d := &decodedPull{PullResult: r, all: make([]Delivery, 0, count), ranges: make([][]Delivery, len(r.Ranges))}
-	var messages []batch.Message
-	for i := range r.Ranges {
-		x, first := &r.Ranges[i], len(d.all)
-		for _, v := range x.Batches {
-			var err error
-			if messages, err = v.MessagesInto(messages, c.cfg.Unpack); err != nil {
-				d.err = model.Errorf(model.DataLoss, "partition %d, batch at offset %d: %v", x.Partition, v.Base(), err)
-				return d
-			}
-			d.appendBatch(x, v, messages)
-		}
-		d.ranges[i] = d.all[first:]
-	}
-	return d
+// track is what a consumer knows about one partition in ordered mode. Each unacked message below received is in
+// handed, or below upTo.
+type track struct {
+	partition  model.Partition
+	fence      model.Generation // pulls of generations below it delivered nothing that counts
+	received   model.Offset     // the end of what was accepted under this fence
+	generation model.Generation // of the latest pull that was accepted
+	// handed holds what was accepted and is not yet ackable, in order.
+	handed []handed
+
+	ackable    bool // upTo is to be acked, with ackedBy
+	upTo       model.Offset
+	generated  model.Generation // at which upTo was reached
+	processing int
+	isolated   bool       // since a redelivery, each range has held one message
+	startedAt  model.Mono // of its latest message
+
+	deaf        int    // nacks queued or under way
+	nack        uint64 // the sequence of the last one, until a pull restarts
+	continuedBy uint64 // the number of the latest pull whose messages are accepted
 }
 
-// receive takes a pull's messages in. It changes nothing when one of them
-// cannot be read, or when the same pull is to be made again: it brings what is
-// left of the same ranges.
-func (c *Consumer) receive(now model.Mono, decoded *decodedPull) (again bool, err *model.Error) {
-	r, ranges := decoded.PullResult, decoded.ranges
-	if decoded.err != nil {
-		return false, decoded.err
-	}
-	if c.crossed(ranges) {
-		return true, nil
-	}
-	c.pulledBytes = decoded.bytes
-	c.noteMessageSizes(decoded)
-	c.limitBatches(decoded.all)
-	if c.cfg.Shared {
-		c.displace(r.Delivery, ranges)
-		for _, ds := range ranges {
-			c.arriveShared(now, r, ds)
-		}
-	} else {
-		c.receiveOrdered(decoded)
-	}
-	// What was skipped is told until the next pull confirms it: an answer is
-	// received once per sequence, so it is noted once.
-	c.skipped = append(c.skipped, r.Skipped...)
-	return false, nil
+type handed struct {
+	offset    model.Offset
+	pull      pullTag
+	processed bool
 }
 
-// appendBatch adds the messages of a batch that lie in a range.
-func (p *decodedPull) appendBatch(r *call.PulledRange, v batch.View, messages []batch.Message) {
-	base, appended := v.Base(), v.AppendTime()
-	first, end := v.Span(r.From, cmp.Or(r.To, v.Next()))
-	before := len(p.all)
-	p.all = p.all[:before+end-first] // Decode has counted them
-	for i := first; i < end; i++ {
-		// A composite literal would be built on the stack and copied.
-		d := &p.all[before+i-first]
-		d.Partition = r.Partition
-		d.Offset = base + model.Offset(i)
-		d.Message = messages[i]
-		d.AppendTime = appended
-		d.Generation = p.Generation
-		d.Attempt = 1
-		if d.Offset == r.From {
-			d.Attempt = max(r.Attempt, 1)
-		}
-		p.bytes += d.Message.Size()
-	}
+// isOpen reports whether h is that delivery, and is not processed.
+func (h *handed) isOpen(d *Delivery) bool {
+	return h.offset == d.Offset && h.pull == d.pull && !h.processed
 }
 
 // findTrack returns nil for a partition that has delivered nothing.
-func (c *Consumer) findTrack(n model.Partition) *track {
-	if c.lastTrack == nil || c.lastTrack.partition != n {
-		c.lastTrack = c.tracks[n]
+func (m *orderedMessages) findTrack(n model.Partition) *track {
+	if m.lastTrack == nil || m.lastTrack.partition != n {
+		m.lastTrack = m.tracks[n]
 	}
-	return c.lastTrack
+	return m.lastTrack
 }
 
-func (c *Consumer) track(n model.Partition) *track {
-	t := c.tracks[n]
+func (m *orderedMessages) track(n model.Partition) *track {
+	t := m.tracks[n]
 	if t == nil {
 		t = &track{partition: n}
-		c.tracks[n] = t
-		at, _ := slices.BinarySearchFunc(c.order, n, func(t *track, n model.Partition) int {
+		m.tracks[n] = t
+		at, _ := slices.BinarySearchFunc(m.order, n, func(t *track, n model.Partition) int {
 			return int(t.partition) - int(n)
 		})
-		c.order = slices.Insert(c.order, at, t)
+		m.order = slices.Insert(m.order, at, t)
 	}
 	return t
 }
@@ -136,6 +93,127 @@ func (t *track) open(d *Delivery) int {
 	return i
 }
 
+// newest returns the latest generation that has delivered a message.
+func (m *orderedMessages) newest() (g model.Generation) {
+	for _, t := range m.order {
+		g = max(g, t.generation)
+	}
+	return g
+}
+
+// noteTaken precedes the removal of the first messages from the buffer's queue.
+func (m *orderedMessages) noteTaken(count int) {
+	// Each run is a part of one range, and so of one partition.
+	for i, left := 0, count; left > 0; i++ {
+		run := m.buffer.queue.runs[i]
+		n := min(left, len(run))
+		m.tracks[run[0].Partition].processing += n
+		left -= n
+	}
+}
+
+// begin is Consumer.Begin.
+func (m *orderedMessages) begin(d *Delivery) bool {
+	t := m.findTrack(d.Partition) // there is one: the message was taken
+	if t.open(d) >= 0 {
+		return true
+	}
+	t.processing--
+	m.buffer.unhold(d)
+	return false
+}
+
+// skipIfMoving forgets a taken message and those after it, if their partition is moving to another member.
+func (m *orderedMessages) skipIfMoving(d *Delivery) bool {
+	if m.handlers.of(d.Partition).handover == 0 {
+		return false
+	}
+	t := m.tracks[d.Partition]
+	t.processing--
+	m.buffer.unhold(d)
+	m.dropFrom(t, d.Offset)
+	return true
+}
+
+func (m *orderedMessages) processedOrdered(now model.Mono, d *Delivery, watch *AckWatch) bool {
+	t := m.findTrack(d.Partition)
+	if t == nil || t.processing == 0 {
+		return false
+	}
+	t.processing--
+	m.buffer.unhold(d)
+	i := t.open(d)
+	if i < 0 {
+		return false
+	}
+	if watch != nil {
+		m.watches = append(m.watches, watch)
+	}
+	t.handed[i].processed = true
+	m.advance(now, t)
+	// The broker sends nothing more until it has the ack of a message that it delivered in isolation.
+	// The messages after a redelivered one are isolated too, and arrive one at a time.
+	isolatedIsDone := t.isolated && len(t.handed) == 0
+	if isolatedIsDone || len(m.watches) > 0 {
+		m.acks.flush(now)
+	}
+	return true
+}
+
+// advance makes ackable what has nothing unprocessed before it.
+func (m *orderedMessages) advance(now model.Mono, t *track) {
+	n := 0
+	for n < len(t.handed) && t.handed[n].processed {
+		t.upTo, t.generated, t.ackable = t.handed[n].offset+1, t.generation, true
+		n++
+	}
+	if n == 0 {
+		return
+	}
+	t.handed = t.handed[n:]
+	m.acks.add(now, n)
+}
+
+// giveBack forgets a taken message and those after it. It reports whether the message counted, and so needs a nack.
+func (m *orderedMessages) giveBack(d *Delivery) bool {
+	t := m.tracks[d.Partition]
+	if t == nil || t.processing == 0 {
+		return false
+	}
+	t.processing--
+	m.buffer.unhold(d)
+	if t.open(d) < 0 {
+		return false
+	}
+	m.dropFrom(t, d.Offset)
+	t.deaf++
+	return true
+}
+
+// nacked follows the nack with the given sequence, which has succeeded or was given up.
+func (m *orderedMessages) nacked(messages []named, sequence uint64, hasFailed bool) {
+	for _, n := range messages {
+		t := m.tracks[n.partition]
+		if t == nil {
+			continue
+		}
+		t.deaf--
+		t.nack = sequence
+	}
+	m.sequence.restart = m.sequence.restart || hasFailed
+}
+
+// leased names the last message held of each partition: with it, the leases of
+// all before it are extended, for as long as this consumer works on them.
+func (m *orderedMessages) leased() (out []call.PartitionOffset) {
+	for _, t := range m.order {
+		if n := len(t.handed); n > 0 {
+			out = append(out, call.PartitionOffset{Partition: t.partition, Offset: t.handed[n-1].offset})
+		}
+	}
+	return out
+}
+
 // acking is one partition's share of the ack under way.
 type acking struct {
 	track      *track
@@ -143,103 +221,79 @@ type acking struct {
 	generation model.Generation
 }
 
-// sendAck acks what is ackable of one generation, the oldest: an ack carries
+// fillAck acks what is ackable of one generation, the oldest: an ack carries
 // the generation of the pull that delivered, and has room for one. The rest
 // follows when this one is answered.
-func (c *Consumer) sendAck(now model.Mono) Send {
-	if c.cfg.Shared {
-		c.ack.id = c.nextID()
-		c.renewed(now)
-		c.unacked, c.ackDue = 0, model.Never
-		return c.send(c.ack.id, c.cfg.TryTimeout, c.sendSharedAck())
-	}
-	var generation model.Generation
-	for _, t := range c.order {
-		if t.ackable && (generation == 0 || t.generated < generation) {
-			generation = t.generated
+func (m *orderedMessages) fillAck(r *call.Ack) {
+	for _, t := range m.order {
+		if t.ackable && (r.Generation == 0 || t.generated < r.Generation) {
+			r.Generation = t.generated
 		}
 	}
-	r := &call.Ack{Subscription: c.cfg.Subscription, Member: c.member, Generation: generation}
-	c.acking, c.ackMore = c.acking[:0], false
-	for _, t := range c.order {
+	m.acking, m.acks.hasMore = m.acking[:0], false
+	for _, t := range m.order {
 		switch {
 		case !t.ackable:
-		case t.generated != generation:
-			c.ackMore = true
+		case t.generated != r.Generation:
+			m.acks.hasMore = true
 		default:
 			r.UpTo = append(r.UpTo, call.PartitionOffset{Partition: t.partition, Offset: t.upTo})
-			c.acking = append(c.acking, acking{t, t.upTo, generation})
+			m.acking = append(m.acking, acking{t, t.upTo, r.Generation})
 		}
 	}
-	c.ack.id = c.nextID()
-	c.renewed(now)
-	c.unacked, c.ackDue = 0, model.Never
-	return c.send(c.ack.id, c.cfg.TryTimeout, r)
 }
 
 // acked handles an ack's answer, partition by partition.
-func (c *Consumer) acked(now model.Mono, result call.ClientResult, err *model.Error) {
-	r, ok := result.(*call.AckCallResult)
-	if err == nil && !ok {
-		err = answered(nil)
-	}
-	if c.cfg.Shared {
-		c.ackedShared(now, r, err)
-		return
-	}
+func (m *orderedMessages) acked(now model.Mono, b *backoff, r *call.AckCallResult, err *model.Error) {
 	again, why := false, err
-	for i := range c.acking {
-		a := &c.acking[i]
+	for i := range m.acking {
+		a := &m.acking[i]
 		bad := err
 		if bad == nil {
 			bad = partitionResult(r, a.track.partition)
 		}
-		if c.ackedOne(a, bad) {
+		if m.ackedOne(a, bad) {
 			again, why = true, bad
 		} else {
-			c.resolveWatches(a, bad)
+			m.resolveWatches(a, bad)
 		}
 	}
 	if again {
-		c.ack.failed(now, &c.backoff, why)
+		m.acks.request.failed(now, b, why)
 	} else {
-		c.ack.succeeded()
+		m.acks.request.succeeded()
 	}
-	if again || c.ackMore {
-		c.ackDue = min(c.ackDue, now)
+	if again || m.acks.hasMore {
+		m.acks.due = min(m.acks.due, now)
 	}
-	c.cancelEmptyAck()
+	m.cancelEmptyAck()
 }
 
-// cancelEmptyAck follows a change that may have left nothing to ack in ordered mode.
-func (c *Consumer) cancelEmptyAck() {
-	if !slices.ContainsFunc(c.order, func(t *track) bool { return t.ackable }) {
-		c.ackDue = model.Never
+// cancelEmptyAck follows a change that may have left nothing to ack.
+func (m *orderedMessages) cancelEmptyAck() {
+	if !slices.ContainsFunc(m.order, func(t *track) bool { return t.ackable }) {
+		m.acks.due = model.Never
 	}
-}
-
-func partitionResult(r *call.AckCallResult, n model.Partition) *model.Error {
-	at := slices.IndexFunc(r.Results, func(x call.AckResult) bool { return x.Partition == n })
-	if at < 0 {
-		return answered(nil)
-	}
-	return r.Results[at].Err
 }
 
 // ackedOne notes one partition's result and says whether to ack it again.
-func (c *Consumer) ackedOne(a *acking, err *model.Error) (again bool) {
+func (m *orderedMessages) ackedOne(a *acking, err *model.Error) (again bool) {
 	t := a.track
 	switch {
-	case err == nil || c.givesUpAck():
+	case err == nil || m.acks.givesUp():
 	case judge(err) != final:
 		return true
 	case err.Reason == model.ReasonFenced:
-		c.fenceTrack(t, a.generation+1)
-		c.ackFenced(t.partition, a.generation)
+		m.fenceTrack(t, a.generation+1)
+		m.handlers.ackFenced(t.partition, a.generation)
+		hasAssignments := m.handlers.generation != 0
+		if m.cfg.Handover && t.generation < t.fence && !hasAssignments {
+			m.handlers.lose(t.partition, 0) // it is gained again with its next message
+		}
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.
-		c.resetTrack(t)
-		c.restart = true
+		m.resetTrack(t)
+		m.sequence.restart = true
 	}
 	if t.upTo == a.upTo && t.generated == a.generation {
 		t.ackable = false

@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -152,9 +153,7 @@ func (q *partition) remove(b *outgoing) {
 		return
 	}
 	i := slices.Index(q.queue, b)
-	if i < 0 {
-		return
-	}
+	assert.That(i >= 0, "a batch is removed from its partition once")
 	if i == 0 {
 		q.recovering = false // whatever the oldest was waited for, it is decided
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -194,9 +195,7 @@ func (m *orderedMessages) giveBack(d *Delivery) bool {
 func (m *orderedMessages) nacked(messages []named, sequence uint64, hasFailed bool) {
 	for _, n := range messages {
 		t := m.tracks[n.partition]
-		if t == nil {
-			continue
-		}
+		assert.That(t != nil && t.deaf > 0, "a queued nack is counted in its partition")
 		t.deaf--
 		t.nack = sequence
 	}

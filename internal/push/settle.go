@@ -32,9 +32,8 @@ type settleQueue struct {
 	waiting []settlement
 	busy    bool
 	retry   retryTimer
-	// lowestOnly limits the next ack to the lowest offset of each partition. It follows a throttled ack:
-	// before cluster version 4, a coordinator at its limit of acked ranges refuses the message at the
-	// cursor too, unless that comes alone.
+	// lowestOnly limits the next ack to the lowest offset of each partition. It follows a throttled ack, whose
+	// result does not say which offsets were applied, so that those would otherwise stay queued.
 	lowestOnly bool
 }
 

@@ -6,8 +6,8 @@ export const maxOffsetsPerRequest = 5000;
 export class AckQueue {
   pending: Lease[] = [];
   /**
-   * Limits the next request to the lowest offset of each partition. It follows a throttled request: before cluster
-   * version 4, a broker at its limit of acked ranges refuses the message at the cursor too, unless that comes alone.
+   * Limits the next request to the lowest offset of each partition. It follows a throttled request, whose result does
+   * not say which offsets were applied, so that those would otherwise stay queued.
    */
   #lowestOnly = false;
   /**

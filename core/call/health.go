@@ -1,7 +1,6 @@
 package call
 
 import (
-	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -107,22 +106,6 @@ const (
 	DelayPrefix = "redelivery in "
 	LimitPrefix = "limit "
 )
-
-// ObstacleOf reads the CursorState.Waits of a coordinator before cluster version 6, which sends no Obstacle.
-func ObstacleOf(waits string) Obstacle {
-	if text, isDelay := strings.CutPrefix(waits, DelayPrefix); isDelay {
-		delay, _ := time.ParseDuration(text) // 0 on error
-		return Obstacle{Kind: ObstacleDelay, Delay: delay}
-	}
-	if text, isLimit := strings.CutPrefix(waits, LimitPrefix); isLimit {
-		name, _, _ := strings.Cut(text, ":")
-		return Obstacle{Kind: ObstacleLimit, Limit: name}
-	}
-	if waits != "" {
-		return Obstacle{Kind: ObstacleFault}
-	}
-	return Obstacle{}
-}
 
 // FailedMessage is a partition's unacknowledged message that has been failing for the longest time.
 type FailedMessage struct {

@@ -3,7 +3,6 @@ package call
 import (
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -35,13 +34,6 @@ type ExtendUnreadLeases struct {
 // UnreadExtended answers ExtendUnread and ExtendUnreadLeases.
 type UnreadExtended struct {
 	Deliveries []uint64 // those that still have a lease without an extension, in ascending order
-}
-
-// RenewsUnread reports whether a Pub/Sub stream calls ExtendUnread. The argument stream is its Buffered.Stream.
-// A coordinator of release 0.6.0 renews whatever it is asked to, for an hour. While the cluster can have one, only the
-// streams with a client_id ask, which Google's subscribers send and generated stubs do not.
-func RenewsUnread(stream uint64, version compat.Version) bool {
-	return stream != 0 || version >= compat.V7
 }
 
 func (c *ExtendUnread) client() *row { return rowOf(c) }

@@ -32,7 +32,8 @@ func (b *endlessBacklog) answer(r *call.Pull) *call.PullResult {
 	v.Stamp(b.next, 0)
 	b.next = v.Next()
 	return &call.PullResult{Member: "m", Generation: 1, More: true, Delivery: r.PullSequence,
-		Ranges: []call.PulledRange{{Range: call.Range{From: v.Base(), To: v.Next()}, Batches: []batch.View{v}}}}
+		Continuations: []call.Continuation{{Fence: 1}},
+		Ranges:        []call.PulledRange{{Range: call.Range{From: v.Base(), To: v.Next()}, Batches: []batch.View{v}}}}
 }
 
 func TestBufferIsBoundedInBytes(t *testing.T) {
@@ -64,8 +65,8 @@ func TestBufferIsBoundedInBytes(t *testing.T) {
 			backlog.fill(c)
 			c.Nack(0, c.Take(1)[0], 0)
 			c.Drop()
-			if c.heldBytes != 0 {
-				t.Errorf("an empty consumer counts %d bytes", c.heldBytes)
+			if c.buffer.heldBytes != 0 {
+				t.Errorf("an empty consumer counts %d bytes", c.buffer.heldBytes)
 			}
 		})
 	}

@@ -457,7 +457,7 @@ func TestConsumerDoesNotSpinBehindANack(t *testing.T) {
 			if _, ok := s.Call.(*call.Pull); ok {
 				pulls++
 				c.Done(now.Add(time.Millisecond), s.ID,
-					&call.PullResult{Member: "a", Generation: 2, Ranges: []call.PulledRange{handful(10)}}, nil)
+					orderedPull(2, 10), nil)
 			}
 		}
 		for _, d := range c.Take(0) {

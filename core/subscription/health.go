@@ -91,9 +91,6 @@ func (s scope) obstacle(h group.Host, p model.Partition, l limit, t *terms) (cal
 	return call.Obstacle{Kind: call.ObstacleDelay, Delay: delay}, call.DelayPrefix + delay.String()
 }
 
-// RedeliveryIn returns the delay that call.CursorState.Waits reports, or 0. New code reads call.CursorState.Obstacle.
-func RedeliveryIn(waits string) time.Duration { return call.ObstacleOf(waits).Delay }
-
 // View is a subscription's replicated state, to look at: a copy.
 type View struct {
 	Ref        string

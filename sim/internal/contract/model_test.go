@@ -56,7 +56,6 @@ var notDrawn = map[string]string{
 	"ChangePolicy.Change.Quota": "the access contract", "ChangePolicy.Change.Token.": "the policy contract",
 	"CreateTopic.Known": "the gateway", "ChangePolicy.Change.Known": "the gateway", "WithOptions.Token": "the gateway",
 	"Schedule.Messages[].ID":    "only a listing sets it",
-	"PublishBatch.Needs":        "the tests of the Kafka listener",
 	"Fetch.KafkaBatches":        "the Kafka workload",
 	"Pull.KafkaBatches":         "Generator.WithUnmodeled",
 	"Fetch.Filter":              "the tail workload",

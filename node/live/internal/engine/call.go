@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -128,4 +130,10 @@ func MetaLeader(r *call.GetClusterResult) model.NodeID {
 		}
 	}
 	return ""
+}
+
+// Serves reports whether a node knows a leader of the metadata, and has seen the cluster reach the lowest version that
+// this release runs.
+func Serves(r *call.GetClusterResult) bool {
+	return MetaLeader(r) != "" && r.ClusterVersion >= compat.Floor
 }

@@ -113,7 +113,7 @@ func (s *Server) serving(ctx context.Context) bool {
 	defer cancel()
 	result, _ := s.guard.Ask(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
 	r, ok := result.(*call.GetClusterResult)
-	return ok && engine.MetaLeader(r) != "" && !r.DiskHangs && !s.engine.Stopping()
+	return ok && engine.Serves(r) && !r.DiskHangs && !s.engine.Stopping()
 }
 
 func (s *Server) healthz(w http.ResponseWriter, r *http.Request) {

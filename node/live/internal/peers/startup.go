@@ -40,7 +40,7 @@ func (s *Startup) awaitReady() {
 		result, _ := s.Engine.Submit(ctx, &call.GetCluster{Group: model.MetaGroup}, 0)
 		r, ok := result.(*call.GetClusterResult)
 		s.Engine.ClusterID(ctx) // loads the id for the response header
-		if ok && engine.MetaLeader(r) != "" {
+		if ok && engine.Serves(r) {
 			s.Engine.MarkReady()
 			s.comparePeers(ctx, r)
 			return

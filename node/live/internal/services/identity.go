@@ -18,7 +18,7 @@ func (d *Dispatcher) identify(ctx context.Context) (*tapedeckv1.GetClusterRespon
 		// Clients of 0.7.0 take a missing version for an older release, so a node without a catalog reports theirs.
 		view.ClusterVersion = uint32(compat.V7)
 		if catalog := shard.Catalog(); catalog != nil {
-			view.ClusterVersion = uint32(catalog.(interface{ ClusterVersion() compat.Version }).ClusterVersion())
+			view.ClusterVersion = uint32(catalog.ClusterVersion())
 			for _, node := range catalog.Nodes() {
 				view.Nodes = append(view.Nodes, &tapedeckv1.NodeInfo{Id: string(node.ID), Disk: uint64(node.Disk)})
 			}

@@ -93,7 +93,7 @@ var notices = map[string][]any{
 	"core/meta/topic.go":                {Topics, Partitions},
 	"core/partition/transfer.go":        {"a redrive of the whole topic still works"},
 	"core/subscription/bury.go":         {"it passes when the other dead letters are stored"},
-	"core/subscription/kept.go":         {SubscriptionSnapshots},
+	"core/subscription/state/kept.go":   {SubscriptionSnapshots},
 }
 
 // Throttling is left out, except at the catalog's limits: a retry overcomes it.

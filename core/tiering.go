@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // This file connects core/internal/tier and core/internal/backup to the shard.
@@ -23,7 +22,7 @@ import (
 type ObjectIO struct {
 	ID    uint64
 	Group model.GroupID
-	Run   func(store objectstore.Store, local func(offset model.Offset, maxBytes int) ([]byte, error)) (any, error)
+	Run   func(store model.ObjectStore, local func(offset model.Offset, maxBytes int) ([]byte, error)) (any, error)
 }
 
 // ObjectDone answers ObjectIO.

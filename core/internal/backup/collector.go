@@ -9,7 +9,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // maxSweeps bounds the queue of a collector. One sweep of all groups replaces more.
@@ -153,7 +152,7 @@ func (s *State) skipNeeded(r *sweep, own bool) bool {
 // sweepListing deletes the obsolete objects of one listing, and returns what remains of the sweep.
 func (c *collector) sweepListing(s *tier.Service, r sweep, done func(rest sweep, _ error)) {
 	prefix := tier.ClusterPrefix(r.cluster)
-	s.List(prefix, tier.GroupPrefix(r.cluster, r.from), listLimit, func(listed []objectstore.Info, err error) {
+	s.List(prefix, tier.GroupPrefix(r.cluster, r.from), listLimit, func(listed []model.ObjectInfo, err error) {
 		if err != nil {
 			done(r, err)
 			return

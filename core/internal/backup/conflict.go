@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -23,7 +22,7 @@ func clearlyBefore(a, b model.Wall) bool { return a < b-model.Wall(clockToleranc
 
 // findConflict looks for a manifest that was written after the loaded one although it sorts before
 // it. That remains of a cluster whose directories were set back, until its leader supersedes the other.
-func findConflict(s *tier.Service, g model.GroupID, older []objectstore.Info, last loaded, done func(loaded, error)) {
+func findConflict(s *tier.Service, g model.GroupID, older []model.ObjectInfo, last loaded, done func(loaded, error)) {
 	var latest loaded
 	var steps []step
 	for _, o := range older[max(0, len(older)-maxCompared):] {

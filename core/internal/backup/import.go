@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -108,7 +107,7 @@ func (m *importer) advance() {
 
 func (m *importer) save(g model.GroupID, data []byte, logStart model.Offset, done func(error)) {
 	saved := manifest{salt: m.task.Salt, written: m.Writer.Group.Wall(), data: data}
-	saved.write(m.s, g, 0, logStart, func(_ objectstore.Info, err error) { done(err) })
+	saved.write(m.s, g, 0, logStart, func(_ model.ObjectInfo, err error) { done(err) })
 }
 
 func (m *importer) loadCursors(g model.GroupID) step {

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // MaxManifestBytes is above the largest catalog. It keeps a foreign object from filling the memory.
@@ -35,9 +34,9 @@ func joinWarnings(a, b string) string {
 
 // load reads the newest intact manifest of a group.
 func load(s *tier.Service, cluster uint64, g model.GroupID, done func(loaded, error)) {
-	var list func(after string, previous []objectstore.Info)
-	list = func(after string, previous []objectstore.Info) {
-		s.List(manifestPrefix(cluster, g), after, listLimit, func(listed []objectstore.Info, err error) {
+	var list func(after string, previous []model.ObjectInfo)
+	list = func(after string, previous []model.ObjectInfo) {
+		s.List(manifestPrefix(cluster, g), after, listLimit, func(listed []model.ObjectInfo, err error) {
 			switch {
 			case err != nil:
 				done(loaded{}, err)
@@ -52,7 +51,7 @@ func load(s *tier.Service, cluster uint64, g model.GroupID, done func(loaded, er
 }
 
 // loadLast reads the last intact manifest of a listing. corrupt is the key of a later one, if any.
-func loadLast(s *tier.Service, g model.GroupID, listed []objectstore.Info, result loaded, corrupt string,
+func loadLast(s *tier.Service, g model.GroupID, listed []model.ObjectInfo, result loaded, corrupt string,
 	done func(loaded, error)) {
 	skipped, _, _, _ := tier.ParseName(corrupt)
 	if corrupt != "" {
@@ -70,7 +69,7 @@ func loadLast(s *tier.Service, g model.GroupID, listed []objectstore.Info, resul
 	}
 	getManifest(s, o, func(data []byte, err error) {
 		// A listed manifest that is missing has been replaced, so the caller must list again.
-		if errors.Is(err, tier.ErrLost) && !errors.Is(err, objectstore.ErrNotFound) {
+		if errors.Is(err, tier.ErrLost) && !errors.Is(err, model.ErrObjectNotFound) {
 			loadLast(s, g, older, result, cmp.Or(corrupt, o.Key), done)
 			return
 		}
@@ -95,7 +94,7 @@ const noCatalog = "its catalog is missing, as in a store that was copied while i
 
 // loadCatalogs appends the catalogs of the other clusters whose keys sort after a key.
 func loadCatalogs(s *tier.Service, after string, found []loaded, done func([]loaded, error)) {
-	s.List("", after, 1, func(listed []objectstore.Info, err error) {
+	s.List("", after, 1, func(listed []model.ObjectInfo, err error) {
 		if err != nil || len(listed) == 0 {
 			done(found, err)
 			return

@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // manifest is the stored form of a group's backup.
@@ -31,19 +30,19 @@ func manifestPrefix(cluster uint64, g model.GroupID) string {
 
 // write stores and verifies the manifest of a group at an applied index.
 func (m *manifest) write(s *tier.Service, g model.GroupID, index uint64, logStart model.Offset,
-	done func(objectstore.Info, error)) {
+	done func(model.ObjectInfo, error)) {
 	data := wire.Encode(m)
 	if len(data) > MaxManifestBytes {
-		done(objectstore.Info{}, fmt.Errorf("the manifest has %d MiB, and a restore reads at most %d MiB; "+
+		done(model.ObjectInfo{}, fmt.Errorf("the manifest has %d MiB, and a restore reads at most %d MiB; "+
 			"delete subscriptions", len(data)>>20, MaxManifestBytes>>20))
 		return
 	}
 	key := manifestPrefix(s.Cluster, g) + tier.Name(index, uint64(logStart), xxhash.Sum64(data))
-	s.Put(key, data, func(err error) { done(objectstore.Info{Key: key, Size: int64(len(data))}, err) })
+	s.Put(key, data, func(err error) { done(model.ObjectInfo{Key: key, Size: int64(len(data))}, err) })
 }
 
 // getManifest downloads and verifies a listed manifest.
-func getManifest(s *tier.Service, o objectstore.Info, done func([]byte, error)) {
+func getManifest(s *tier.Service, o model.ObjectInfo, done func([]byte, error)) {
 	_, _, hash, _ := tier.ParseName(o.Key)
 	s.Get(o.Key, min(o.Size, MaxManifestBytes), hash, done)
 }

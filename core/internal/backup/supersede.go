@@ -6,11 +6,12 @@ import (
 	"path"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/model"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // maxUndone is how many manifests of undone histories a group keeps.
@@ -40,7 +41,7 @@ func (w *Writer) rewrite() error {
 // were set back to a copy, the store has manifests with indexes that the group has not reached again.
 func (w *Writer) supersede(done func(error)) {
 	s := w.Service
-	s.List(manifestPrefix(s.Cluster, w.ID), "", listLimit, func(listed []objectstore.Info, err error) {
+	s.List(manifestPrefix(s.Cluster, w.ID), "", listLimit, func(listed []model.ObjectInfo, err error) {
 		if err != nil {
 			done(err)
 			return
@@ -81,7 +82,7 @@ func (w *Writer) checkManifest(done func(error)) {
 
 // displace removes a manifest that sorts with or after the writer's. It was listed before the
 // leadership was confirmed, so an index that is not applied yet cannot be of this history.
-func (w *Writer) displace(o objectstore.Info, index uint64, done func(error)) {
+func (w *Writer) displace(o model.ObjectInfo, index uint64, done func(error)) {
 	s := w.Service
 	if applied := w.Group.Applied(); index <= applied && w.index < applied {
 		done(w.rewrite())
@@ -111,7 +112,7 @@ func (w *Writer) archive(key string, data []byte, done func(error)) {
 	s := w.Service
 	prefix := tier.GroupPrefix(s.Cluster, w.ID) + "undone/"
 	makeRoom := func(done func(error)) {
-		s.List(prefix, "", listLimit, func(listed []objectstore.Info, err error) {
+		s.List(prefix, "", listLimit, func(listed []model.ObjectInfo, err error) {
 			if err != nil || len(listed) < maxUndone {
 				done(err)
 				return

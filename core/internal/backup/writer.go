@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -77,7 +76,7 @@ type Writer struct {
 	checkEvictedAt model.Mono
 
 	// The newest verified manifest.
-	object      objectstore.Info
+	object      model.ObjectInfo
 	saved       State  // without Data, except in partitions
 	index, hash uint64 // the hash is of Data; 0 while a later manifest may exist
 	written     uint64 // the applied index up to which it is current
@@ -230,7 +229,7 @@ func (w *Writer) planManifest() (_ State, steps []step) {
 	}
 	return state, append(steps, func(done func(error)) {
 		w.hash = 0
-		m.write(s, w.ID, index, state.Start, func(o objectstore.Info, err error) {
+		m.write(s, w.ID, index, state.Start, func(o model.ObjectInfo, err error) {
 			if err == nil {
 				w.object, w.saved, w.index, w.hash, w.written, w.newest = o, state, index, hash, index, false
 			}
@@ -311,7 +310,7 @@ func (w *Writer) setLost(err error) {
 // deleteListed deletes obsolete objects, which sort first among those with the prefix.
 func (w *Writer) deleteListed(prefix string, obsolete func(first, second uint64) bool) step {
 	return func(done func(error)) {
-		w.Service.List(prefix, "", listLimit, func(listed []objectstore.Info, err error) {
+		w.Service.List(prefix, "", listLimit, func(listed []model.ObjectInfo, err error) {
 			if err != nil {
 				done(err)
 				return

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const pageSuffix = ".page"
@@ -125,7 +124,7 @@ type mismatch string
 func (m mismatch) Error() string { return string(m) }
 
 // getBlocks downloads adjacent blocks with one request and verifies them.
-func getBlocks(store objectstore.Store, key string, blocks []block) ([]byte, error) {
+func getBlocks(store model.ObjectStore, key string, blocks []block) ([]byte, error) {
 	from := blocks[0].from
 	data := make([]byte, sizeOf(blocks))
 	n, err := store.Get(key, from, data)

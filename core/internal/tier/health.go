@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -47,7 +46,7 @@ func (s *Service) probeWrites(marker string) {
 		return
 	}
 	s.writes.probeAt = model.Never
-	run(s, 0, func(store objectstore.Store, _ Segments) (any, error) {
+	run(s, 0, func(store model.ObjectStore, _ Segments) (any, error) {
 		return nil, putError(marker, store.Put(marker, bytes.NewReader([]byte(markerContent)), int64(len(markerContent))))
 	}, func(_ any, err error) {
 		if err != nil && s.writes.put == nil {
@@ -71,7 +70,7 @@ func wrongStore(marker string) error {
 // the cluster's store lacks it.
 func (s *Service) thenCheckMarker(done func(error)) func(error) {
 	key := s.markerKey()
-	read := func(store objectstore.Store, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) }
+	read := func(store model.ObjectStore, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) }
 	return func(err error) {
 		if err != nil {
 			done(err)
@@ -79,7 +78,7 @@ func (s *Service) thenCheckMarker(done func(error)) func(error) {
 		}
 		run(s, 0, read, func(_ int, err error) {
 			switch {
-			case errors.Is(err, objectstore.ErrNotFound):
+			case errors.Is(err, model.ErrObjectNotFound):
 				err = wrongStore(key)
 			case err != nil:
 				err = fmt.Errorf("read object %s: %w", key, err)
@@ -91,7 +90,7 @@ func (s *Service) thenCheckMarker(done func(error)) func(error) {
 
 // putError describes the outcome of a PUT. An object that exists already is a success.
 func putError(key string, err error) error {
-	if err == nil || errors.Is(err, objectstore.ErrExists) {
+	if err == nil || errors.Is(err, model.ErrObjectExists) {
 		return nil
 	}
 	return fmt.Errorf("write object %s: %w", key, err)

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -31,7 +30,7 @@ type Rebuild struct {
 	after   string       // the last key listed
 	end     model.Offset // objects that end later are left out
 	listed  bool
-	pending []objectstore.Info
+	pending []model.ObjectInfo
 	retries int // of pending[0]
 	objects []candidate
 }
@@ -66,7 +65,7 @@ func (b *Rebuild) Run(done func(error)) {
 }
 
 func (b *Rebuild) list(done func(error)) {
-	b.s.List(DataPrefix(b.cluster, b.group), b.after, surveyListLimit, func(listed []objectstore.Info, err error) {
+	b.s.List(DataPrefix(b.cluster, b.group), b.after, surveyListLimit, func(listed []model.ObjectInfo, err error) {
 		passedEnd := false
 		for _, o := range listed {
 			base, end, _, ok := ParseName(o.Key)
@@ -84,19 +83,19 @@ func (b *Rebuild) list(done func(error)) {
 }
 
 // read adds an object to the candidates, unless its index or first block is corrupt.
-func (b *Rebuild) read(o objectstore.Info, done func(error)) {
+func (b *Rebuild) read(o model.ObjectInfo, done func(error)) {
 	finish := func(err error) {
 		if err == nil || errors.Is(err, ErrLost) {
 			b.pending, b.retries, err = b.pending[1:], 0, nil
 		}
 		done(err)
 	}
-	run(b.s, 0, func(store objectstore.Store, _ Segments) ([]byte, error) {
+	run(b.s, 0, func(store model.ObjectStore, _ Segments) ([]byte, error) {
 		tail := make([]byte, min(o.Size, tailBytes))
 		n, err := store.Get(o.Key, o.Size-int64(len(tail)), tail)
 		return tail[:n], err
 	}, func(tail []byte, err error) {
-		if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+		if err != nil && !errors.Is(err, model.ErrObjectNotFound) {
 			done(err)
 			return
 		}
@@ -121,7 +120,7 @@ func (b *Rebuild) read(o objectstore.Info, done func(error)) {
 
 // parseTail returns an object's Ref, without Cluster, FirstTime and LastAged, and its index. The
 // index is nil if the tail does not match the key.
-func parseTail(o objectstore.Info, tail []byte) (Ref, *index) {
+func parseTail(o model.ObjectInfo, tail []byte) (Ref, *index) {
 	end := len(tail) - indexLengthBytes
 	if end < 0 || int64(binary.LittleEndian.Uint32(tail[end:])) > int64(end) {
 		return Ref{}, nil

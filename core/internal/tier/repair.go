@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // maxSalt bounds the search for an object's salt, which is the number of its uploads that were found corrupt.
@@ -128,7 +127,7 @@ func (s *Service) recreate(g model.GroupID, r Ref, done func(error)) {
 		return
 	}
 	blockBytes := int64(s.BlockBytes)
-	plan := func(_ objectstore.Store, local Segments) (*layout, error) {
+	plan := func(_ model.ObjectStore, local Segments) (*layout, error) {
 		return findLayout(local, r, blockBytes)
 	}
 	s.upload(g, func() bool { return false }, plan, func(_ Ref, err error) { done(err) })

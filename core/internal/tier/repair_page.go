@@ -9,7 +9,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 // pageRetryIntervals is the pause after a page could not be derived. An attempt reads all objects of the page.
@@ -94,7 +93,7 @@ func (s *Service) derivePageRefs(g model.GroupID, page Ref, refs []Ref, after st
 		done(refs, nil)
 		return
 	}
-	s.List(DataPrefix(page.Cluster, g), after, surveyListLimit, func(listed []objectstore.Info, err error) {
+	s.List(DataPrefix(page.Cluster, g), after, surveyListLimit, func(listed []model.ObjectInfo, err error) {
 		if err != nil {
 			done(nil, err)
 			return

@@ -10,7 +10,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -30,7 +29,7 @@ var ErrLost = errors.New("is missing or corrupt")
 type Segments = func(offset model.Offset, maxBytes int) ([]byte, error)
 
 // Job makes at most one request to the store. It runs outside the step and changes no shared state.
-type Job = func(store objectstore.Store, local Segments) (any, error)
+type Job = func(store model.ObjectStore, local Segments) (any, error)
 
 // Config is the configuration of a Service.
 type Config struct {
@@ -87,13 +86,13 @@ func New(cfg Config) *Service {
 		streams: streams{byGroup: map[model.GroupID][]*stream{}}, pageRetryAt: map[string]model.Mono{}}
 }
 
-func run[T any](s *Service, g model.GroupID, job func(objectstore.Store, Segments) (T, error), done func(T, error)) {
+func run[T any](s *Service, g model.GroupID, job func(model.ObjectStore, Segments) (T, error), done func(T, error)) {
 	s.lastJob++
 	s.jobs[s.lastJob] = func(result any, err error) {
 		value, _ := result.(T)
 		done(value, err)
 	}
-	s.Start(s.lastJob, g, func(store objectstore.Store, local Segments) (any, error) { return job(store, local) })
+	s.Start(s.lastJob, g, func(store model.ObjectStore, local Segments) (any, error) { return job(store, local) })
 }
 
 // Done takes the outcome of a Job.
@@ -108,7 +107,7 @@ func (s *Service) Done(id uint64, result any, err error) {
 func (s *Service) get(key string, blocks []block, done func([]byte, error)) {
 	var attempt func(n int, damage error)
 	attempt = func(n int, damage error) {
-		run(s, 0, func(store objectstore.Store, _ Segments) ([]byte, error) { return getBlocks(store, key, blocks) },
+		run(s, 0, func(store model.ObjectStore, _ Segments) ([]byte, error) { return getBlocks(store, key, blocks) },
 			func(data []byte, err error) {
 				var wrong mismatch
 				switch {
@@ -116,8 +115,8 @@ func (s *Service) get(key string, blocks []block, done func([]byte, error)) {
 					damage = nil
 				case errors.As(err, &wrong):
 					damage = wrong
-				case errors.Is(err, objectstore.ErrNotFound) && s.marked:
-					damage = objectstore.ErrNotFound
+				case errors.Is(err, model.ErrObjectNotFound) && s.marked:
+					damage = model.ErrObjectNotFound
 				}
 				switch {
 				case err == nil:
@@ -151,7 +150,7 @@ func (s *Service) put(g model.GroupID, key string, blocks []block, size int64, b
 	if key != s.markerKey() {
 		done = s.thenCheckMarker(done)
 	}
-	run(s, g, func(store objectstore.Store, local Segments) (any, error) {
+	run(s, g, func(store model.ObjectStore, local Segments) (any, error) {
 		return nil, putError(key, store.Put(key, body(local), size))
 	},
 		func(_ any, err error) {
@@ -175,8 +174,8 @@ func (s *Service) verify(key string, blocks []block, done func(error)) {
 }
 
 // List calls the store's List.
-func (s *Service) List(prefix, after string, limit int, done func([]objectstore.Info, error)) {
-	run(s, 0, func(store objectstore.Store, _ Segments) ([]objectstore.Info, error) {
+func (s *Service) List(prefix, after string, limit int, done func([]model.ObjectInfo, error)) {
+	run(s, 0, func(store model.ObjectStore, _ Segments) ([]model.ObjectInfo, error) {
 		return store.List(prefix, after, limit)
 	}, done)
 }
@@ -187,7 +186,7 @@ func (s *Service) Delete(keys []string, done func(error)) {
 		done(nil)
 		return
 	}
-	run(s, 0, func(store objectstore.Store, _ Segments) (any, error) { return nil, store.Delete(keys[0]) },
+	run(s, 0, func(store model.ObjectStore, _ Segments) (any, error) { return nil, store.Delete(keys[0]) },
 		func(_ any, err error) {
 			if err != nil {
 				err = fmt.Errorf("delete object %s: %w", keys[0], err)
@@ -227,14 +226,14 @@ func (s *Service) Check(cluster uint64, settings model.Tiering, leadsMetadata bo
 		s.checking, s.marked = false, s.marked || err == nil
 		s.setProblem(err)
 	}
-	run(s, 0, func(store objectstore.Store, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) },
+	run(s, 0, func(store model.ObjectStore, _ Segments) (int, error) { return store.Get(key, 0, make([]byte, 1)) },
 		func(_ int, err error) {
 			switch {
 			case err == nil:
 				s.unmarked = false
 				finish(nil)
 				s.probeWrites(key)
-			case !errors.Is(err, objectstore.ErrNotFound):
+			case !errors.Is(err, model.ErrObjectNotFound):
 				finish(err)
 			case settings.Marked:
 				s.marked = false

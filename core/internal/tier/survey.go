@@ -9,7 +9,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const (
@@ -77,7 +76,7 @@ type Survey struct {
 	budget  int          // how many more data objects are checked at all
 	pending []Ref
 	prefix  string             // of listed
-	listed  []objectstore.Info // the objects after the last one checked
+	listed  []model.ObjectInfo // the objects after the last one checked
 	last    bool               // no listing follows
 
 	confirmed []Ref // the first of the lost ones
@@ -112,7 +111,7 @@ func (v *Survey) Run(done func(error)) {
 		}
 		key := r.Key(v.group)
 		i, found := slices.BinarySearchFunc(v.listed, key,
-			func(o objectstore.Info, key string) int { return strings.Compare(o.Key, key) })
+			func(o model.ObjectInfo, key string) int { return strings.Compare(o.Key, key) })
 		switch {
 		case v.prefix != DataPrefix(r.Cluster, v.group) || i == len(v.listed) && !v.last:
 			v.list(r, done)
@@ -132,7 +131,7 @@ func (v *Survey) Run(done func(error)) {
 // list fetches the listing that starts with an object.
 func (v *Survey) list(r Ref, done func(error)) {
 	prefix, key := DataPrefix(r.Cluster, v.group), r.Key(v.group)
-	v.s.List(prefix, key[:len(key)-1], surveyListLimit, func(listed []objectstore.Info, err error) {
+	v.s.List(prefix, key[:len(key)-1], surveyListLimit, func(listed []model.ObjectInfo, err error) {
 		if err != nil {
 			done(err)
 			return

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
@@ -81,7 +80,7 @@ func TestCheckFirstChecksEachCluster(t *testing.T) {
 		if err := check(); err != nil || h.store.Gets > 8 {
 			t.Errorf("%d inherited objects: %d requests for an intact log, and %v", inherited, h.store.Gets, err)
 		}
-		own := slices.DeleteFunc(h.store.Objects(DataPrefix(2, testGroup)), func(o objectstore.Info) bool {
+		own := slices.DeleteFunc(h.store.Objects(DataPrefix(2, testGroup)), func(o model.ObjectInfo) bool {
 			return strings.HasSuffix(o.Key, pageSuffix)
 		})
 		h.store.Lose(own[0].Key)

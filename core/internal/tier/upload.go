@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/disk/objectstore"
 )
 
 const localReadBytes = 1 << 20
@@ -42,7 +41,7 @@ type Upload struct {
 // Upload writes and verifies a data object.
 func (s *Service) Upload(u Upload, done func(Ref, error)) {
 	cluster, blockBytes, objectBytes := s.Cluster, int64(s.BlockBytes), s.ObjectBytes
-	plan := func(_ objectstore.Store, local Segments) (*layout, error) {
+	plan := func(_ model.ObjectStore, local Segments) (*layout, error) {
 		l := &layout{ref: Ref{Cluster: cluster, Base: u.Base, End: u.Base, LastAged: u.LastAged}, index: index{salt: u.Salt}}
 		return l, l.scan(local, u.End, blockBytes, objectBytes)
 	}
@@ -50,7 +49,7 @@ func (s *Service) Upload(u Upload, done func(Ref, error)) {
 }
 
 // upload waits for a slot, and then writes and verifies the object that plan describes.
-func (s *Service) upload(g model.GroupID, canceled func() bool, plan func(objectstore.Store, Segments) (*layout, error),
+func (s *Service) upload(g model.GroupID, canceled func() bool, plan func(model.ObjectStore, Segments) (*layout, error),
 	done func(Ref, error)) {
 	write := func(l *layout, err error) {
 		finish := func(err error) {

@@ -9,10 +9,7 @@ import (
 // HarmOptions are what befalls disks beyond a crash's loss of unsynced data. A
 // mean time between two strikes of each kind, 0 for never, and a mean time until
 // it is over.
-type HarmOptions HarmFields[random.Rate]
-
-// HarmFields are the fields of HarmOptions. R is a chance in 10,000.
-type HarmFields[R ~int] struct {
+type HarmOptions struct {
 	Full, FullFor     time.Duration // the disk is full or nearly so; if not 0, nodes see their free space
 	Fail, FailFor     time.Duration // a call fails with EIO; the node stops, and is started after FailFor
 	Damage, DamageFor time.Duration // durable bytes change while the node is down
@@ -20,8 +17,8 @@ type HarmFields[R ~int] struct {
 	SetBack           time.Duration // the folder is that of a while ago
 	SetBackFor        time.Duration // how long ago
 	Astray, AstrayFor time.Duration // the node is started on another folder, an empty one, and later on its own again
-	Replay            R             // probability that a checkpoint is replayed and compared with the live state
-	MixedSettings     R             // probability that a node starts with its own limits and timing
+	Replay            random.Rate   // probability that a checkpoint is replayed and compared with the live state
+	MixedSettings     random.Rate   // probability that a node starts with its own limits and timing
 
 	Capacity  uint64        // bytes of the smallest disk, which only the operator enlarges; 0: no limit
 	StopDelay time.Duration // how long a process may last after a fatal error

@@ -61,28 +61,22 @@ type TopicOptions struct {
 }
 
 // NetworkOptions are the weather between nodes, and between clients and nodes.
-type NetworkOptions NetworkFields[random.Rate]
-
-// NetworkFields are the fields of NetworkOptions. R is a chance in 10,000.
-type NetworkFields[R ~int] struct {
+type NetworkOptions struct {
 	MinDelay, MaxDelay                     time.Duration
-	Loss, Duplicate, Reorder, Burst        R
-	Damage                                 R // probability that a bit of a packet is flipped
+	Loss, Duplicate, Reorder, Burst        random.Rate
+	Damage                                 random.Rate // probability that a bit of a packet is flipped
 	ClientMinDelay, ClientMaxDelay         time.Duration
-	ClientLossOfRequest, ClientLossOfReply R
+	ClientLossOfRequest, ClientLossOfReply random.Rate
 	Bandwidth                              int // between nodes, in bytes per second and direction; 0: unlimited
 }
 
 // DiskOptions are how long disk work takes, and what a crash does to unsynced data.
-type DiskOptions DiskFields[random.Rate]
-
-// DiskFields are the fields of DiskOptions. R is a chance in 10,000.
-type DiskFields[R ~int] struct {
+type DiskOptions struct {
 	MinSync, MaxSync   time.Duration // of a journal write with its sync
 	MinWrite, MaxWrite time.Duration // of a segment write or a read
-	Stall              R             // probability that an fsync takes StallFor
+	Stall              random.Rate   // probability that an fsync takes StallFor
 	StallFor           time.Duration
-	TornTail           R // probability that a crash keeps part of the queued journal writes
+	TornTail           random.Rate // probability that a crash keeps part of the queued journal writes
 }
 
 // ClockOptions are how the nodes' clocks differ.
@@ -93,10 +87,7 @@ type ClockOptions struct {
 
 // FaultOptions are the nemesis' habits: a mean time between two strikes of each
 // kind, 0 for never, and a mean time until it is undone.
-type FaultOptions FaultFields[random.Rate]
-
-// FaultFields are the fields of FaultOptions. R is a chance in 10,000.
-type FaultFields[R ~int] struct {
+type FaultOptions struct {
 	Crash, CrashFor     time.Duration
 	PowerCut            time.Duration // of all nodes at once
 	Pause, PauseFor     time.Duration // also of CPU limits and blocked event loops
@@ -118,14 +109,11 @@ type FaultFields[R ~int] struct {
 	Ambush              time.Duration // of any kind, at an operation of a node: see package faultpoints
 	DiskCrash           time.Duration // between two steps of a disk operation
 	// AimAtLeader is the chance that a strike goes for the leader of some group.
-	AimAtLeader R
+	AimAtLeader random.Rate
 }
 
 // LoadOptions are who works with the cluster, and how.
-type LoadOptions LoadFields[random.Rate]
-
-// LoadFields are the fields of LoadOptions. R is a chance in 10,000.
-type LoadFields[R ~int] struct {
+type LoadOptions struct {
 	Operations    int // approximate number of client operations in the safety phase
 	Stop          int // number of operations after which no new one starts; 0: never
 	Keys          int
@@ -160,16 +148,16 @@ type LoadFields[R ~int] struct {
 	Latecomers int // clients per topic that create a subscription during the run, at the end or at a time
 	Payload    int // maximum payload size in bytes
 	Session    time.Duration
-	Restart    R   // probability that a consumer crashes and restarts at each step
-	Filtered   int // subscriptions per topic that have a filter
-	Wanted     int // a filter matches one in this many messages; 0: messages have no tags
-	Filter     int // variant of the filter expression
-	Scattered  int // one in this many batches goes to a random node instead of the leader; 0: none
-	Compressed int // producers per topic that compress; if not 0, another client sends malformed batches
-	Contract   int // the contract that is checked after the run, from 1; 0: none
-	Progress   int // 1: a drawn workload checks afterwards that work gets done
-	Prefetch   int // 1: most consumers with handlers prefetch by time, and give back what waits too long
-	Pauses     int // 1: subscriptions are paused for short times
+	Restart    random.Rate // probability that a consumer crashes and restarts at each step
+	Filtered   int         // subscriptions per topic that have a filter
+	Wanted     int         // a filter matches one in this many messages; 0: messages have no tags
+	Filter     int         // variant of the filter expression
+	Scattered  int         // one in this many batches goes to a random node instead of the leader; 0: none
+	Compressed int         // producers per topic that compress; if not 0, another client sends malformed batches
+	Contract   int         // the contract that is checked after the run, from 1; 0: none
+	Progress   int         // 1: a drawn workload checks afterwards that work gets done
+	Prefetch   int         // 1: most consumers with handlers prefetch by time, and give back what waits too long
+	Pauses     int         // 1: subscriptions are paused for short times
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/subscription"
 )
 
 // describe checks the calls that change nothing.
@@ -196,7 +195,7 @@ func (s *step) checkPartition(d *sub, p int, got *call.SubscriptionPartition) {
 		}
 	}
 	expectEqual("leased and returned messages", []any{got.Leased, got.Returned}, []any{leased, part.returned})
-	if left := subscription.RedeliveryIn(got.Waits); got.Lag > 0 && (left > 0 || got.Waits == "") {
+	if left := got.Obstacle.Delay; got.Lag > 0 && (left > 0 || got.Waits == "") {
 		due := part.messages[got.Cursor].notBefore
 		expect(s.now.To+left >= due.From && (left == 0 || s.now.From+left <= due.To),
 			"the redelivery at %v is reported as %q", due, got.Waits)

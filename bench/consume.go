@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -214,7 +213,7 @@ func EndToEnd(ctx context.Context, c *client.Client, l Load, readers Readers, me
 	ended := make(chan error, 1)
 	go func() {
 		ended <- readAll(work, c, sub, &readers, func(m *client.Message) {
-			took := loadgen.Age(m.Payload)
+			took := MessageAge(m.Payload)
 			mu.Lock()
 			Note(got, took)
 			mu.Unlock()

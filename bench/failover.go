@@ -8,7 +8,6 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -32,7 +31,7 @@ type arrivals struct {
 
 func (a *arrivals) note(r client.Result, payload []byte) {
 	now := time.Now()
-	number := uint64(loadgen.Sequence(payload))
+	number := uint64(MessageSequence(payload))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.worst = max(a.worst, now.Sub(a.last))
@@ -141,7 +140,7 @@ func (fo *Failover) verify(ctx context.Context, c *client.Client, a *arrivals, r
 			return fmt.Errorf("read back from offset %d: %w", at, err)
 		}
 		for _, m := range got.Messages {
-			number := uint64(loadgen.Sequence(m.Payload))
+			number := uint64(MessageSequence(m.Payload))
 			if _, again := seen[number]; again {
 				twice++
 			}

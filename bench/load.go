@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -116,15 +115,3 @@ func RemoveTopic(ctx context.Context, c *client.Client, topic string) {
 	defer cancel()
 	_, _ = c.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: topic})
 }
-
-// Pacer waits for moments more exactly than time.Sleep.
-type Pacer struct{}
-
-// NewPacer may tie the calling goroutine to its thread; it must call Close.
-func NewPacer() Pacer { return Pacer(loadgen.NewPacer()) }
-
-// Close lets the goroutine run on any thread again.
-func (p Pacer) Close() { loadgen.Pacer(p).Close() }
-
-// Until waits for a moment; one that is past returns at once.
-func (p Pacer) Until(at time.Time) { loadgen.Pacer(p).Until(at) }

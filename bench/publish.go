@@ -11,7 +11,6 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -73,7 +72,7 @@ func newGenerator(ctx context.Context, c *client.Client, l *Load) (*generator, e
 	if err != nil {
 		return nil, err
 	}
-	g := &generator{load: l, keys: loadgen.Keys(l.Keys), failed: make(chan error, 1)}
+	g := &generator{load: l, keys: Keys(l.Keys), failed: make(chan error, 1)}
 	for range l.Producers {
 		p, err := c.NewProducer(ctx, l.Topic, opts...)
 		if err != nil {
@@ -121,14 +120,14 @@ func (g *generator) publish(ctx context.Context, number int) error {
 	l := g.load
 	producer, rec := g.producers[number%l.Producers], g.recorders[number%l.Producers]
 	key, slots := g.chooser(number), make([]slot, l.Window/l.Publishers)
-	schedule := loadgen.Schedule{Rate: l.Rate / float64(l.Publishers), Start: g.began}
+	schedule := Schedule{Rate: l.Rate / float64(l.Publishers), Start: g.began}
 	if l.Rate > 0 { // the publishers take turns
 		schedule.Start = g.began.Add(time.Duration(float64(number) / l.Rate * float64(time.Second)))
 	}
-	return loadgen.New(loadgen.Config{
+	return NewPublisher(LoadConfig{
 		Window: len(slots), MessageBytes: l.MessageBytes, Stamp: g.unique, FirstSequence: int64(number) << 48,
 		Key: func(int64) []byte { return key() },
-		Publish: func(ctx context.Context, m *loadgen.Message) error {
+		Publish: func(ctx context.Context, m *LoadMessage) error {
 			s := &slots[m.Slot]
 			if s.then == nil {
 				s.then = func(r client.Result, err error) { g.note(rec, m, r, err) }
@@ -146,7 +145,7 @@ type slot struct {
 }
 
 // note counts a message's result and frees its slot.
-func (g *generator) note(rec *recorder, m *loadgen.Message, r client.Result, err error) {
+func (g *generator) note(rec *recorder, m *LoadMessage, r client.Result, err error) {
 	took := m.Latency()
 	rec.mu.Lock()
 	t := rec.now

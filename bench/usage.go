@@ -38,7 +38,7 @@ func MetricsMeter(c *client.Client) Meter {
 			if counted[process] {
 				u.CPU = 0
 			}
-			counted[process] = process != 0 // the first release does not report it
+			counted[process] = true
 			sum.CPU, sum.Written = sum.CPU+u.CPU, sum.Written+u.Written
 		}
 		return sum, nil

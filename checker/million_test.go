@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/checker/drawn"
+	"github.com/tapedeck/tapedeck/internal/testkit/drawn"
 )
 
 // memory is what the heap holds now, garbage left out.

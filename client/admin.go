@@ -5,8 +5,8 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/core/deadletter"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // FetchRequest says what to read without a subscription.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // WhoAmI returns the client's principal, rules and quota, or reports that authentication is off.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 const (

@@ -14,13 +14,11 @@ import (
 
 	"connectrpc.com/connect/v2"
 
-	"github.com/tapedeck/tapedeck/client/internal/bearer"
-	"github.com/tapedeck/tapedeck/client/internal/identity"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
-	"github.com/tapedeck/tapedeck/internal/rpcerror"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/errtext"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // Config says where the cluster is. Zero fields take the default.
@@ -59,19 +57,19 @@ type Config struct {
 	TokenSource func(context.Context) (string, error)
 	// AllowPlaintextToken permits sending the token without TLS to an address other than loopback.
 	AllowPlaintextToken bool
-	token               *bearer.Token // made by New
+	token               *BearerToken // made by New
 	// Dial opens the connections to nodes, for example through a tunnel. The default is TCP.
 	// The connections must support deadlines.
 	// It cannot be combined with HTTP, whose transport does its own dialing.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	wrap    clienthook.Wrapper         // may be nil
-	observe clienthook.HandlerObserver // may be nil
+	wrap    clientinfo.TransportWrapper // may be nil
+	observe clientinfo.HandlerObserver  // may be nil
 }
 
 func init() {
-	clienthook.WrapTransports = func(config any, wrap clienthook.Wrapper) { config.(*Config).wrap = wrap }
-	clienthook.ObserveHandlers = func(config any, o clienthook.HandlerObserver) { config.(*Config).observe = o }
+	clientinfo.WrapTransports = func(config any, wrap clientinfo.TransportWrapper) { config.(*Config).wrap = wrap }
+	clientinfo.ObserveHandlers = func(config any, o clientinfo.HandlerObserver) { config.(*Config).observe = o }
 }
 
 // Client speaks to one cluster. It is safe for concurrent use.
@@ -89,11 +87,11 @@ type Client struct {
 
 // New makes a client. It does not connect yet.
 func New(cfg Config) (*Client, error) {
-	cluster, err := identity.NewCluster(cfg.ClusterID)
+	cluster, err := NewClusterIdentity(cfg.ClusterID)
 	if err != nil {
 		return nil, &Error{Code: connect.CodeInvalidArgument, Field: "ClusterID", Message: err.Error()}
 	}
-	if cfg.token, err = bearer.New(cfg.Token, cfg.TokenFile, cfg.TokenSource, cfg.AllowPlaintextToken); err != nil {
+	if cfg.token, err = NewBearerSource(cfg.Token, cfg.TokenFile, cfg.TokenSource, cfg.AllowPlaintextToken); err != nil {
 		return nil, invalidToken(err)
 	}
 	return newClientOf(cfg, cluster, nil)
@@ -101,7 +99,7 @@ func New(cfg Config) (*Client, error) {
 
 // newClientOf makes a client of a cluster. configured lists the base URLs that the
 // user gave; nil means cfg.Addresses.
-func newClientOf(cfg Config, cluster *identity.Cluster, configured []string) (*Client, error) {
+func newClientOf(cfg Config, cluster *ClusterIdentity, configured []string) (*Client, error) {
 	if cfg.CallTimeout <= 0 {
 		cfg.CallTimeout = 10 * time.Second
 	}
@@ -186,7 +184,7 @@ func silence(asked []*node, d time.Duration) string {
 
 // unreachable says that the node itself did not answer, or not in time.
 func unreachable(e *Error) bool {
-	if _, isFromNode := rpcerror.FromServer(e.cause); isFromNode {
+	if _, isFromNode := errtext.FromServer(e.cause); isFromNode {
 		return e.Reason == ReasonNotSent // rejected by another cluster
 	}
 	switch e.Code {

@@ -24,7 +24,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // fakeNode is a node that answers as its functions say.
@@ -67,11 +67,6 @@ func fakeRoutes(h handlers) http.Handler {
 	tapedeckv1connect.RegisterAdminServiceHandler(server, h)
 	mux := http.NewServeMux()
 	connecthttp.Mount(mux, server, connecthttp.WithCompressors())
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { // as release 937e9f1 does
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotFound)
-		_, _ = fmt.Fprintf(w, `{"code":"not_found","message":"no route for %s"}`, r.URL.Path)
-	})
 	return mux
 }
 

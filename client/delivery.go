@@ -4,7 +4,7 @@ import (
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // PauseSubscription stops new deliveries, for the request's duration or until ResumeSubscription. Running handlers

@@ -21,5 +21,5 @@
 //   - Every error of a call is an [*Error].
 //
 // Sizes are in bytes, and offsets count a partition's messages from 0. The protocol logic is in
-// core/session; this package adds connections, goroutines and the wall clock.
+// internal/session; this package adds connections, goroutines and the wall clock.
 package client

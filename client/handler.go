@@ -9,8 +9,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // Causes with which a handler's context ends; see context.Cause.
@@ -127,10 +127,10 @@ func (s *Subscriber) prepareCall(h *handler, messages []handedOut) {
 
 func (s *Subscriber) observeCall(h *handler, messages []handedOut) {
 	cfg := &s.cfg.session
-	observed := clienthook.HandlerCall{Subscription: cfg.Subscription, Member: s.Member()}
+	observed := clientinfo.HandlerCall{Subscription: cfg.Subscription, Member: s.Member()}
 	for i := range messages {
 		m := &messages[i].m
-		observed.Messages = append(observed.Messages, clienthook.Message{
+		observed.Messages = append(observed.Messages, clientinfo.HandledMessage{
 			Partition:  m.Partition,
 			Offset:     m.Offset,
 			Key:        string(m.Key),

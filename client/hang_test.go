@@ -17,7 +17,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // Calls that begin together ask a node that hangs for a sign of life once, not each after
@@ -163,7 +163,8 @@ func (s *impatient) Pull(ctx context.Context, r *tapedeckv1.PullRequest) (*taped
 	b := batch.Encode([]batch.Message{{Payload: []byte("again")}}, batch.Options{})
 	b.Stamp(0, 1)
 	return &tapedeckv1.PullResponse{Member: r.GetMember(), Generation: 1,
-		Ranges: []*tapedeckv1.BatchRange{{To: 1, Attempt: 2, Run: b}}}, nil
+		Continuations: []*tapedeckv1.Continuation{{Fence: 1}},
+		Ranges:        []*tapedeckv1.BatchRange{{To: 1, Attempt: 2, Run: b}}}, nil
 }
 
 func (s *impatient) ExtendLease(context.Context, *tapedeckv1.ExtendLeaseRequest,

@@ -8,9 +8,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/client/internal/identity"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // ReasonWrongCluster means that every address in Config.Addresses leads to a
@@ -66,7 +65,7 @@ func (c *Client) Direct(address string) (*Client, error) {
 // classifyIdentity treats a node that failed the identity check as unreachable,
 // so that the call continues at the next address.
 func (e *Error) classifyIdentity() {
-	if refusal, ok := errors.AsType[*identity.Error](e.cause); ok {
+	if refusal, ok := errors.AsType[*IdentityError](e.cause); ok {
 		e.Code, e.Reason, e.Message = connect.CodeUnavailable, ReasonNotSent, refusal.Message
 		e.unverified = !refusal.Mismatch
 	} else if e.Reason == ReasonWrongCluster {
@@ -77,7 +76,7 @@ func (e *Error) classifyIdentity() {
 // wrongCluster returns a final error if all configured addresses lead to other
 // clusters. Otherwise it returns nil, because the right cluster may come back.
 func (n *nodes) wrongCluster() *Error {
-	var mismatch *identity.Error
+	var mismatch *IdentityError
 	for _, seed := range n.seeds {
 		if mismatch = seed.endpoint.Mismatch(); mismatch == nil {
 			return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // MovePartition begins to move one replica of a partition to another node. It

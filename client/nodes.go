@@ -19,11 +19,8 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
-	"github.com/tapedeck/tapedeck/client/internal/bearer"
-	"github.com/tapedeck/tapedeck/client/internal/identity"
-	"github.com/tapedeck/tapedeck/client/internal/usercall"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
 
@@ -66,7 +63,7 @@ type node struct {
 	tail           tapedeckv1connect.TailServiceClient
 	delivery       tapedeckv1connect.DeliveryServiceClient
 
-	endpoint *identity.Endpoint
+	endpoint *IdentityEndpoint
 	insecure error // why the token must not be sent here
 
 	// Guarded by nodes.mu:
@@ -86,11 +83,11 @@ type nodes struct {
 	scheme string
 	shut   bool // only seeds are asked, never leaders directly
 
-	token      *bearer.Token
-	cluster    *identity.Cluster
+	token      *BearerToken
+	cluster    *ClusterIdentity
 	configured []string // base URLs that the user gave
 	ownHTTP    bool     // http is defaultHTTP
-	wrap       clienthook.Wrapper
+	wrap       clientinfo.TransportWrapper
 
 	mu      sync.Mutex
 	seeds   []*node // as configured
@@ -108,11 +105,11 @@ type partitionKey struct {
 	partition uint32
 }
 
-func newNodes(cfg Config, cluster *identity.Cluster, configured []string) (*nodes, error) {
+func newNodes(cfg Config, cluster *ClusterIdentity, configured []string) (*nodes, error) {
 	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: usercall.HTTP(cfg.HTTP), shut: cfg.NoDirect, token: cfg.token,
+	n := &nodes{http: UserHTTP(cfg.HTTP), shut: cfg.NoDirect, token: cfg.token,
 		known: map[string]*node{}, leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{},
 		cluster: cluster, configured: configured, wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
@@ -177,7 +174,7 @@ func (cfg Config) dial(ctx context.Context, network, address string) (net.Conn, 
 func defaultHTTP(cfg Config) *http.Client {
 	dial := cfg.dial
 	if cfg.Dial != nil {
-		dial = usercall.Dial("Config.Dial", dial)
+		dial = DialUser("Config.Dial", dial)
 	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -199,7 +196,7 @@ func (n *nodes) at(base string) *node {
 		return known
 	}
 	authorization, insecure := n.token.HeaderFor(base)
-	endpoint := n.cluster.Endpoint(base, identity.Options{
+	endpoint := n.cluster.Endpoint(base, IdentityOptions{
 		Configured: slices.Contains(n.configured, base), HTTP: n.http, OwnTransport: n.ownHTTP, Authorization: authorization,
 	})
 	plain := connecthttp.NewTransport(progressReporter{proxyFilter{endpoint}}, base,

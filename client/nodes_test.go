@@ -17,7 +17,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
 
@@ -42,7 +42,8 @@ func (p *pointing) Pull(_ context.Context, r *tapedeckv1.PullRequest) (*tapedeck
 	b := batch.Encode([]batch.Message{{Payload: []byte("m")}}, batch.Options{})
 	b.Stamp(model.Offset(at), 1)
 	return &tapedeckv1.PullResponse{Member: r.GetMember(), Generation: 1, NearerAddress: &p.nearer,
-		Ranges: []*tapedeckv1.BatchRange{{From: at, To: at + 1, Attempt: 1, Run: b}}}, nil
+		Continuations: []*tapedeckv1.Continuation{{Fence: 1}},
+		Ranges:        []*tapedeckv1.BatchRange{{From: at, To: at + 1, Attempt: 1, Run: b}}}, nil
 }
 
 func (p *pointing) Ack(_ context.Context, r *tapedeckv1.AckRequest) (*tapedeckv1.AckResponse, error) {

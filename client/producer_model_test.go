@@ -21,7 +21,7 @@ const (
 
 // Callers publish, flush, give up and close, while any request can be refused, late or lost before or after it has
 // taken effect. Each message gets one result in time, which agrees with the log, and each key keeps its order.
-// The tests of core/session cover the protocol in more depth; this one covers the goroutines around it.
+// The tests of internal/session cover the protocol in more depth; this one covers the goroutines around it.
 func TestProducerAgainstAModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rapid.SyncTest(t, func(t *rapid.T) {

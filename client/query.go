@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // query is repeat for a call that changes nothing. Its errors never have Maybe set.

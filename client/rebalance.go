@@ -4,7 +4,7 @@ import (
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // GetRebalance returns the moves that the cluster is making or plans to make. It changes nothing.

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // RedriveRequest selects the dead letters to republish, and their receivers.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // RestoreCluster starts to restore another cluster's backup from the object store, or reports on

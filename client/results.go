@@ -3,7 +3,7 @@ package client
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // callback is a result that waits for the caller's function.

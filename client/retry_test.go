@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 func TestMaybeCoversEveryAttempt(t *testing.T) {

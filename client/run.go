@@ -7,7 +7,7 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // maxAbandoned bounds the handler calls that have passed WithMaxExtension and still run. Each keeps a goroutine.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // WithBatchWait lets RunBatch wait for a full batch, until its oldest message was published that long ago. A backlog

@@ -51,7 +51,8 @@ func (e *endlessBacklog) Pull(_ context.Context, r *tapedeckv1.PullRequest) (*ta
 		*end += endlessBatchMessages
 	}
 	pulled.To = *end
-	return &tapedeckv1.PullResponse{Member: r.GetMember(), Generation: 1, Ranges: []*tapedeckv1.BatchRange{pulled}}, nil
+	return &tapedeckv1.PullResponse{Member: r.GetMember(), Generation: 1, Ranges: []*tapedeckv1.BatchRange{pulled},
+		Continuations: []*tapedeckv1.Continuation{{Partition: e.partition, Fence: 1}}}, nil
 }
 
 func (*endlessBacklog) Ack(_ context.Context, r *tapedeckv1.AckRequest) (*tapedeckv1.AckResponse, error) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // maxJobMessages is the number of messages that Run takes from the session at a time.

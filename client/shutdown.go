@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its

@@ -10,7 +10,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // leavePatience bounds how long a subscriber that ends waits for its last acks.

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/rpcerror"
+	"github.com/tapedeck/tapedeck/internal/errtext"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // tailSilence is several times the interval at which a node responds on an idle stream.
@@ -225,7 +225,7 @@ func (c *Client) receiveTail(
 		return &Error{Code: connect.CodeUnavailable,
 			Message: fmt.Sprintf("%s has sent nothing for %v", n.address, tailSilence)}
 	}
-	if _, isFromNode := rpcerror.FromServer(err); hasResponded && !isFromNode {
+	if _, isFromNode := errtext.FromServer(err); hasResponded && !isFromNode {
 		// A stream that breaks is retried, whichever code Connect gives the failure.
 		return &Error{Code: connect.CodeUnavailable, Message: wrap(err).Message}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect/v2"
 
-	"github.com/tapedeck/tapedeck/client/internal/usercall"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 )
 
@@ -31,7 +30,7 @@ func (cfg Config) applyTLS(client *http.Client) (err error) {
 		return &Error{Code: connect.CodeInvalidArgument, Field: "TLSFiles", Message: "TLS: " + err.Error(), cause: err}
 	}
 	if cfg.TLS != nil { // its callbacks run during the handshake
-		transport.DialTLSContext = usercall.Dial("Config.TLS", transport.DialTLSContext)
+		transport.DialTLSContext = DialUser("Config.TLS", transport.DialTLSContext)
 	}
 	return nil
 }

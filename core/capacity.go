@@ -1,12 +1,12 @@
 package core
 
 import (
+	"github.com/tapedeck/tapedeck/core/capacity"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/internal/capacity"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 // NoteUsage reports how full the catalog and the groups that a shard leads are, and which of its subscriptions expire

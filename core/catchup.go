@@ -2,17 +2,16 @@ package core
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/catchup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // CaughtUp reports whether the leaders have found this node's replicas in sync since it started. It stays true.
 func (s *Shard) CaughtUp() bool { return s.catchUp.IsReady() }
 
-// catchUpHost is the shard as core/internal/catchup sees it.
+// catchUpHost is the shard as core sees it.
 type catchUpHost struct{ kafkaLeaderHost }
 
-var _ catchup.Host = catchUpHost{}
+var _ CatchUpNode = catchUpHost{}
 
 // IsUp implements catchup.Host.
 func (h catchUpHost) IsUp(r model.Replica) bool {

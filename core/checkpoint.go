@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -35,7 +34,7 @@ const (
 type checkpointState struct {
 	founding *meta.Founding
 	seen     uint64
-	lives    boots.Lives
+	lives    Lives
 	members  []memberState
 }
 

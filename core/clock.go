@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/clockstep"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -23,7 +22,7 @@ const skewMargin = time.Second
 type wallClock struct {
 	*env
 	peers *peerSet
-	clockstep.Watch
+	ClockStepWatch
 	recordAt model.Mono
 	// wrongFor is how long all comparisons have found this node's clock wrong, up to comparedAt.
 	wrongFor   time.Duration
@@ -39,14 +38,14 @@ type clockRecorder interface{ RecordClock(h group.Host) }
 // watch is called at the start of every step.
 func (c *wallClock) watch() {
 	switch c.Observe(c.now, c.cfg.Timing.MaxSkew) {
-	case clockstep.None:
+	case ClockstepNone:
 		return
-	case clockstep.Stepped:
+	case ClockstepStepped:
 		c.note("the system clock stepped by %v: retention by time pauses, and append times ignore the step, "+
-			"for up to %v; correct the clock if it is wrong", c.Pending().Round(time.Second), clockstep.AcceptAfter)
-	case clockstep.Corrected:
+			"for up to %v; correct the clock if it is wrong", c.Pending().Round(time.Second), AcceptClockStepAfter)
+	case ClockstepCorrected:
 		c.info("the system clock was corrected")
-	case clockstep.Accepted:
+	case ClockstepAccepted:
 		c.info("accepted the step of the system clock")
 		c.aheadAt = 0 // it was a time before the step
 	}
@@ -93,7 +92,7 @@ func (c *wallClock) isAheadOfMost() bool {
 
 // awaitsPeerClocks reports whether the node has just started and no peer could contradict it yet.
 func (c *wallClock) awaitsPeerClocks() bool {
-	return c.now.Mono.Sub(c.started) < reachableFor && len(c.peers.all) > 0 &&
+	return c.now.Mono.Sub(c.env.started) < reachableFor && len(c.peers.all) > 0 &&
 		!slices.ContainsFunc(c.peers.all, c.peers.reachable)
 }
 

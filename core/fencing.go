@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -14,7 +13,7 @@ import (
 type fencing struct {
 	*env
 	s       *Shard
-	lives   boots.Lives
+	lives   Lives
 	livesAt model.Mono // when they go to the journal
 }
 
@@ -22,7 +21,7 @@ type fencing struct {
 func (fc *fencing) remember(h *header) {
 	l := fc.lives.Find(h.from.Disk)
 	if l == nil {
-		if fc.forgetLives(); len(fc.lives) >= boots.MaxUnused+2*len(fc.s.peers.all) {
+		if fc.forgetLives(); len(fc.lives) >= MaxUnused+2*len(fc.s.peers.all) {
 			return
 		}
 		l = fc.lives.Add(h.from.Disk)
@@ -60,7 +59,7 @@ func (fc *fencing) tellSetBack(p *peer, to model.Incarnation) {
 }
 
 // toldSetBack ends this node: it has promised what it no longer knows of.
-func (fc *fencing) toldSetBack(p *peer, l *boots.Life) {
+func (fc *fencing) toldSetBack(p *peer, l *Life) {
 	s := fc.s
 	if !l.Beats(s.self, s.journal.base) {
 		return

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 
-	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
+	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -39,7 +39,7 @@ func (cf *catalogFollower) catalogMoved() bool {
 }
 
 // followDiff creates and drops replicas, and then tells the leaders.
-func (cf *catalogFollower) followDiff(diff catalogdiff.Diff) {
+func (cf *catalogFollower) followDiff(diff meta.Diff) {
 	s := cf.s
 	if diff.All || cf.catalogWasBehind {
 		cf.followCatalog()

@@ -4,9 +4,8 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
-	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -18,7 +17,7 @@ func TestReleasedFormats(t *testing.T) {
 		"checkpoint":   fixtures.Wire[checkpointState],
 		"damage":       fixtures.Wire[damagePlaces],
 		"definition":   fixtures.Wire[definition],
-		"lives":        fixtures.Wire[boots.Lives],
+		"lives":        fixtures.Wire[Lives],
 		"packet":       recodePacket,
 		"record parts": recodeParts,
 	})
@@ -68,10 +67,10 @@ type goldenPacket struct {
 	ask     uint64
 	err     *model.Error
 	body    []byte
-	life    boots.Life
+	life    Life
 	version uint64
-	piece   pieces.Piece
-	ack     pieces.Ack
+	piece   link.Piece
+	ack     link.PieceAck
 	beat    liveness.Heartbeat
 	claims  []liveness.Claim
 }

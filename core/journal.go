@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
-	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
@@ -36,7 +35,7 @@ type journalState struct {
 	*env
 	space   *diskspace.Budget
 	upgrade *upgrade.State
-	disk    stall.Disk
+	disk    DiskStall
 
 	sequence   uint64 // of the last record appended, counted from this start
 	base       uint64 // of the last record found at this start, counted over all

@@ -4,11 +4,11 @@ import (
 	"iter"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
+	"github.com/tapedeck/tapedeck/core/kafka/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// kafkaLeaderHost is the shard as core/internal/kafkaleader sees it.
+// kafkaLeaderHost is the shard as core/kafka/kafkaleader sees it.
 type kafkaLeaderHost struct{ gateHost }
 
 var _ kafkaleader.Host = kafkaLeaderHost{}

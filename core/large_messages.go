@@ -6,20 +6,20 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/internal/pieces"
+	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file connects core/internal/pieces to the shard, and warns before a state outgrows its limit.
+// This file connects core/internal/link to the shard, and warns before a state outgrows its limit.
 
 const (
 	// wholeMessageBytes is the largest raft message that is sent whole. It is above the largest batch.
 	wholeMessageBytes = 16 << 20
 	// maxRaftMessageBytes is the largest one that can be sent in pieces.
-	maxRaftMessageBytes = pieces.MaxBytes - 64<<10
+	maxRaftMessageBytes = link.MaxMessageBytes - 64<<10
 	// warnAtShare is the used share of a limit from which a node warns.
 	warnAtShare = 0.75
 
@@ -75,12 +75,12 @@ func (m *member) inTransit(node model.NodeID, mark *uint64) bool {
 
 func (ps *peerSet) queuePieces(g model.GroupID, to model.Replica, msg *pb.Message, pieceBytes int) {
 	p := ps.get(to.Node)
-	purpose := pieces.Purpose{To: msg.GetTo(), Term: msg.GetTerm(), Index: msg.GetIndex()}
+	purpose := link.PiecePurpose{To: msg.GetTo(), Term: msg.GetTerm(), Index: msg.GetIndex()}
 	if p == nil || p.inc.Disk != to.Disk || p.link.sender.Has(g, purpose) {
 		return
 	}
 	ps.lastLargeMessage++
-	p.link.sender.Add(pieces.Message{
+	p.link.sender.Add(link.LargeMessage{
 		ID:         ps.lastLargeMessage,
 		Group:      g,
 		Purpose:    purpose,
@@ -111,7 +111,7 @@ func (ps *peerSet) advancePieces(p *peer) {
 	}
 }
 
-func (s *Shard) takePiece(p *peer, piece *pieces.Piece) {
+func (s *Shard) takePiece(p *peer, piece *link.Piece) {
 	ack := piece.Decline()
 	var whole []byte
 	if s.byGroup[piece.Group] != nil {

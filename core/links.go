@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
-	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -44,8 +43,8 @@ type peerLink struct {
 	backlog link.Window       // all data
 	delay   link.Delay
 
-	sender   pieces.Sender
-	receiver pieces.Receiver
+	sender   link.PieceSender
+	receiver link.PieceReceiver
 
 	statusAt model.Mono // when the peer's status was last taken from a header
 	stopMark link.Mark  // taken when this node began to stop

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -26,7 +25,7 @@ type Loaded struct {
 	groups     map[model.GroupID]*loadedGroup
 	generation uint64
 	seen       uint64 // newest catalog version acted on
-	lives      boots.Lives
+	lives      Lives
 	partial    partialRecord
 }
 

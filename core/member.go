@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/recovery"
-	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/meta"
@@ -235,7 +234,7 @@ func (s *Shard) endMembers(list []*member) {
 		s.copier.endCopy(m)
 		delete(s.byGroup, m.id)
 	}
-	s.members = sorted.Delete(s.members, ids, compareMember)
+	s.members = model.DeleteSorted(s.members, ids, compareMember)
 
 	var orphans []group.Ref
 	for ref, o := range s.calls.refs { // order: sorted below

@@ -12,11 +12,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
-	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -394,8 +392,8 @@ func (s *Shard) incarnation(p *peer, inc model.Incarnation) bool {
 	s.heartbeats.update(p, (*liveness.Peer).Restart)
 	p.cut.Restart()
 	p.link.delay = link.Delay{}
-	p.link.sender = pieces.Sender{}
-	p.link.receiver = pieces.Receiver{}
+	p.link.sender = link.PieceSender{}
+	p.link.receiver = link.PieceReceiver{}
 	p.versions, p.tooNew, p.tooOld = upgrade.Advertisement{}, false, false
 	p.packetVersion = 0
 	return true
@@ -416,12 +414,12 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 			s.takeRaft(p, g, m)
 		}
 	case itemPiece:
-		var piece pieces.Piece
+		var piece link.Piece
 		if piece.Code(c); c.Err == nil {
 			s.takePiece(p, &piece)
 		}
 	case itemPieceAck:
-		var ack pieces.Ack
+		var ack link.PieceAck
 		if ack.Code(c); c.Err == nil {
 			p.link.sender.Ack(s.now.Mono, ack)
 		}
@@ -434,7 +432,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		wire.Uint(c, &ask)
 		s.calls.withdrawn(askKey{p.node.ID, ask})
 	case itemSetBack:
-		var l boots.Life
+		var l Life
 		if l.Code(c); c.Err == nil {
 			s.fencing.toldSetBack(p, &l)
 		}

@@ -8,14 +8,12 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/gateway"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/catchup"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
-	"github.com/tapedeck/tapedeck/core/internal/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/recovery"
-	"github.com/tapedeck/tapedeck/core/internal/stall"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/kafka/kafkaleader"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -64,7 +62,7 @@ type Shard struct {
 	calls   callTable
 
 	placement placement
-	catchUp   *catchup.Tracker
+	catchUp   *CatchUpTracker
 	clock     wallClock
 
 	fencing fencing
@@ -118,7 +116,7 @@ func New(cfg Config) *Shard {
 	s.heartbeats = heartbeats{env: e, s: s, checkAt: model.Never}
 	s.leaders = leaders{env: e, s: s}
 	s.journal = journalState{env: e, space: &s.disks.space, upgrade: &s.upgrader.upgrade,
-		markAt: model.Never, disk: stall.Disk{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
+		markAt: model.Never, disk: DiskStall{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
 	s.checkpointer = checkpointer{env: e, s: s, dueAt: model.Never}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
@@ -136,7 +134,7 @@ func New(cfg Config) *Shard {
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
-	s.catchUp = catchup.New(catchUpHost{kafkaLeaderHost{gateHost{s}}})
+	s.catchUp = NewCatchUpTracker(catchUpHost{kafkaLeaderHost{gateHost{s}}})
 	s.recovery = recovery.New(recoveryHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	s.work.TakeTurn = cfg.TakeTurn

@@ -10,9 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/boots"
+	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
-	"github.com/tapedeck/tapedeck/core/internal/pieces"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -277,10 +276,10 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 		case itemCancel, itemRemoved:
 			wire.Uint(c, &n)
 		case itemPiece:
-			(&pieces.Piece{}).Code(c)
+			(&link.Piece{}).Code(c)
 			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemPieceAck:
-			(&pieces.Ack{}).Code(c)
+			(&link.PieceAck{}).Code(c)
 			v.CallVersion = max(v.CallVersion, compat.V5)
 		case itemLost:
 			v.CallVersion = max(v.CallVersion, compat.V5)
@@ -300,7 +299,7 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			(&liveness.Report{}).Code(c)
 			v.CallVersion = max(v.CallVersion, compat.V7)
 		case itemSetBack:
-			(&boots.Life{}).Code(c)
+			(&Life{}).Code(c)
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
 		}

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // TestMain puts bin/tapedeck and the tools on the PATH, and removes the caller's Tapedeck flags.

@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/segment"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Small batches wait in memory before they are written to their segment. The journal has them, and readers get
@@ -34,7 +33,7 @@ type deferral struct {
 func (d *deferral) add(op core.Effect) {
 	a, isAppend := op.(core.SegmentAppend)
 	d.bytes += len(a.Batch)
-	d.urgent = d.urgent || !isAppend || placeholder.Is(a.Batch) // its repair waits for the write
+	d.urgent = d.urgent || !isAppend || batch.IsPlaceholder(a.Batch) // its repair waits for the write
 }
 
 // reset follows the start of a work on the store's lane.
@@ -93,7 +92,7 @@ func (r queueReader) Read(offset model.Offset, maxBytes int) ([]byte, error) {
 		}
 		switch {
 		case v.Next() <= offset:
-		case !placeholder.Is(v):
+		case !batch.IsPlaceholder(v):
 			run, offset = append(run, v...), v.Next()
 		case len(run) == 0:
 			return nil, r.damaged(v)
@@ -113,7 +112,7 @@ func (r queueReader) ReadAt(t model.Wall) ([]byte, error) {
 		if v.AppendTime() < t {
 			continue
 		}
-		if placeholder.Is(v) {
+		if batch.IsPlaceholder(v) {
 			return nil, r.damaged(v)
 		}
 		return slices.Clone(v), nil

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // LoadOffline reads the state of a stopped node and changes nothing. Unlike Open, it accepts
@@ -61,7 +60,7 @@ func ScanPartition(f disk.FS, p *core.StoredPartition, visit func(batch.View) er
 	damage, err := segment.Scan(f, segmentDir(p.Segments.Group), start, p.Segments.End, retained)
 	for i := 0; i < len(p.Journal) && err == nil; i++ {
 		v := p.Journal[i]
-		if placeholder.Is(v) {
+		if batch.IsPlaceholder(v) {
 			damage = append(damage, &segment.Damaged{File: journalDir, Cause: placeholderCause, Offset: v.Base(), End: v.Next()})
 			continue
 		}

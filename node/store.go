@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/segment"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // store is a partition's segments with the operations that wait for them.
@@ -228,7 +227,7 @@ func (st *store) carryOut(ops []core.Effect) (done int, answers []core.Event, er
 			answers = append(answers, core.RepairDone{Group: op.Group, Err: diskError(failure), Damage: damage(failure)})
 		case core.SegmentAppend:
 			err = st.do(op)
-			if err == nil && placeholder.Is(op.Batch) {
+			if err == nil && batch.IsPlaceholder(op.Batch) {
 				answers = st.reportPlaceholder(answers, op.Batch)
 			}
 		case core.SegmentMissing:

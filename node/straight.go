@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/disk/segment"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // A large batch is written once: straight to its segment, before it is committed. The
@@ -210,7 +209,7 @@ func (h *Host) fetch(r *record.Record, n *name, removed bool) ([]byte, error) {
 	case damaged != nil && h.repairsBatches:
 		h.noteLostBatch(group, damaged)
 		size, _ := batch.SizeOf(n.place.Head[:]) // it was checked
-		return placeholder.New(n.place.Head, size), nil
+		return batch.NewPlaceholder(n.place.Head, size), nil
 	case damaged != nil:
 		return nil, &record.Refused{File: damaged.File, Position: damaged.Position, Cause: damaged.Cause,
 			Advice: wipeAdvice}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
+	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -68,7 +68,7 @@ func Plan(o Options, strikes []Strike) Options { return config.Plan(o, strikes) 
 
 // PointFaults lists a crash, an error, a delay and a one-way partition, as far as they apply, for each
 // operation in a result's FaultPoints. Each can be added to the run's Plan or, as text, to its scenario.
-func PointFaults(points map[string]uint64) []Strike { return faultpoints.All(points) }
+func PointFaults(points map[string]uint64) []Strike { return faults.AllAtPoints(points) }
 
 // Knobs returns the names of all options that a swarm scenario can set.
 func Knobs() []string { return config.Knobs() }

@@ -69,7 +69,7 @@ suite)
 	cp -R bench/*.go bench/internal bench/suite "$tmp/source/bench"
 	rm -rf "$tmp/source/internal/testkit/harness" "$tmp/source/internal/ports"
 	cp -R internal/testkit/harness "$tmp/source/internal/testkit"
-	cp -R internal/ports "$tmp/source/internal"
+	cp -R internal/testkit/ports "$tmp/source/internal"
 	go build -C "$tmp/source" -buildvcs=false -o "$root/bin/suite-v$version" ./bench/suite
 	;;
 worker)

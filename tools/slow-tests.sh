@@ -29,8 +29,8 @@ slow_tests="$slow_computing|$slow_processes"
 slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
 	./tools/lint ./tools/mutate/...'
 # Tests that run whole clusters:
-slow_packages="$slow_packages ./cmd/internal/apply ./internal/pubsub ./node/live/internal/authtest
-	./node/live/internal/grouplag ./node/live/internal/kafkaapi ./node/live/internal/pushtest ./sim/apptest"
+slow_packages="$slow_packages ./cmd/internal/apply ./node/live/pubsub ./node/live/internal/authtest
+	./node/live/internal/metrics ./node/live/internal/kafkaapi ./node/live/internal/pusher ./sim/apptest"
 
 # The tests with the build tag integration that only compute.
 integration_computing="TestIntegration($(alternatives \

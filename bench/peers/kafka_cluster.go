@@ -18,7 +18,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 //go:embed kafka.properties

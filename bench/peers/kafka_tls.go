@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 // tlsProperties encrypts the clients' traffic and the replication, as Tapedeck does.
@@ -24,7 +23,7 @@ ssl.truststore.location=%s
 
 // enableTLS issues one certificate for all of Kafka's nodes, and configures the nodes and the clients to use it.
 func (k *kafka) enableTLS() error {
-	authority, err := certs.Open(filepath.Join(k.dir, "certs"))
+	authority, err := tlsnet.OpenAuthority(filepath.Join(k.dir, "certs"))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // serve is one node of the cluster; it runs until it is killed.

@@ -6,14 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/tapedeck/tapedeck/bench/internal/nodes"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
 // serveKafkaAPI is the driver process for Tapedeck's Kafka listener. It runs the same client as serveKafka.
 func serveKafkaAPI(binary, dir string, secured bool) error {
 	ctx := context.Background()
-	n, err := nodes.Start(ctx, nodes.Config{Binary: binary, Dir: dir, Secured: secured, Kafka: true})
+	n, err := workload.StartNodes(ctx, workload.NodesConfig{Binary: binary, Dir: dir, Secured: secured, Kafka: true})
 	if err != nil {
 		return err
 	}

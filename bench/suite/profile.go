@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/bench/internal/nodes"
+	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
 // holdsShard matches the functions that run only while a goroutine holds the shard.
@@ -27,7 +27,7 @@ type shardCPU struct {
 func readShardCPU(ctx context.Context, prefix string) ([]shardCPU, error) {
 	cpu := make([]shardCPU, nodeCount)
 	for i := range cpu {
-		file := nodes.ProfileFile(prefix, fmt.Sprint("n", i+1))
+		file := workload.ProfileFile(prefix, fmt.Sprint("n", i+1))
 		out, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-traces", "-symbolize=none", "-unit=ms", file).Output()
 		if err != nil {
 			return nil, fmt.Errorf("go tool pprof %s: %w", file, err)

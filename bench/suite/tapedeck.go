@@ -11,7 +11,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/bench"
-	"github.com/tapedeck/tapedeck/bench/internal/nodes"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 	"github.com/tapedeck/tapedeck/client"
 )
@@ -20,14 +19,14 @@ const nodeCount = workload.Replicas
 
 // tapedeck runs workloads against a Tapedeck cluster with the Go client.
 type tapedeck struct {
-	*nodes.Nodes
+	*workload.Nodes
 	client *client.Client
 	runner workload.Runner
 }
 
 // startTapedeck starts a cluster in dir and connects to it.
 func startTapedeck(ctx context.Context, binary, dir string, secured bool) (*tapedeck, error) {
-	n, err := nodes.Start(ctx, nodes.Config{Binary: binary, Dir: dir, Secured: secured})
+	n, err := workload.StartNodes(ctx, workload.NodesConfig{Binary: binary, Dir: dir, Secured: secured})
 	if err != nil {
 		return nil, err
 	}

@@ -14,11 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -67,10 +64,10 @@ type testPackage struct{ path, dir string }
 
 // Run implements the command.
 func (c *testCommand) Run(out *output) error {
-	return c.Reports.withReports(out, func(report *cireport.Report) error { return c.runUntilSignal(out, report) })
+	return c.Reports.withReports(out, func(report *CIReport) error { return c.runUntilSignal(out, report) })
 }
 
-func (c *testCommand) runUntilSignal(out *output, report *cireport.Report) error {
+func (c *testCommand) runUntilSignal(out *output, report *CIReport) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -113,7 +110,7 @@ func (c *testCommand) prepare() (err error) {
 	return err
 }
 
-func (c *testCommand) run(ctx context.Context, out *output, report *cireport.Report, temp string) error {
+func (c *testCommand) run(ctx context.Context, out *output, report *CIReport, temp string) error {
 	planted, err := c.plantedFiles()
 	if err != nil {
 		return err
@@ -128,9 +125,9 @@ func (c *testCommand) run(ctx context.Context, out *output, report *cireport.Rep
 	}
 	s := &testSweep{testCommand: c, out: out, report: report, histories: map[uint64]bool{}}
 	for _, s.pkg = range packages {
-		s.binary = &testproc.Binary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
+		s.binary = &TestBinary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
 			Timeout: c.Timeout}
-		stop := progress.Label(out.stderr, "building "+s.pkg.path+"; the first build recompiles all its dependencies")
+		stop := commandline.ProgressLabel(out.stderr, "building "+s.pkg.path+"; the first build recompiles all its dependencies")
 		err := toolchain.BuildTest(ctx, s.pkg.path, s.binary.Path, "-tags="+c.Tags)
 		stop()
 		if err != nil {
@@ -156,7 +153,7 @@ func (c *testCommand) plantedFiles() (map[string]string, error) {
 	if c.Bug == "" {
 		return nil, nil
 	}
-	text, err := input.ReadFile(c.Bug)
+	text, err := commandline.ReadTextFile(c.Bug)
 	if err != nil {
 		return nil, err
 	}

@@ -11,8 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -55,7 +54,7 @@ func (s *testSweep) explain(ctx context.Context, r *testRun) error {
 
 // shrink returns a request with fewer faults that fails in the same way, or else the run's own.
 func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.Request, err error) {
-	defer progress.Label(s.out.stderr, "shrinking "+r.name())()
+	defer commandline.ProgressLabel(s.out.stderr, "shrinking "+r.name())()
 	runs := 0
 	fails := func(plan appreplay.Plan) bool {
 		if err != nil {
@@ -63,17 +62,17 @@ func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.R
 		}
 		runs++
 		result, failure := s.binary.Run(ctx, appreplay.Request{Plan: plan, Fixed: true})
-		if !errors.Is(failure, testproc.ErrInvalidPlan) { // without some faults, a target may not exist yet
+		if !errors.Is(failure, ErrInvalidPlan) { // without some faults, a target may not exist yet
 			err = failure
 		}
-		return failure == nil && result.FailsLike(&r.Result)
+		return failure == nil && result.FailsLike(&r.TestResult)
 	}
 	plan := r.request.Plan
 	if plan.Faults = r.Faults; !fails(plan) {
 		s.out.printf("shrunk    nothing: %s does not fail in the same way when its faults come from a file\n", r.name())
 		return r.request, err
 	}
-	plan = testproc.Shrink(plan, s.Tries, fails)
+	plan = ShrinkFaults(plan, s.Tries, fails)
 	s.out.printf("shrunk    %s from %d faults to %d in %d runs\n", r.name(), len(r.Faults), len(plan.Faults), runs)
 	return appreplay.Request{Plan: plan, Fixed: true}, err
 }
@@ -92,7 +91,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 		why, _, _ = strings.Cut(why, "\n")
 		return fmt.Errorf("cannot write %s%s", request.Files, why)
 	}
-	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.Result) {
+	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.TestResult) {
 		s.out.worsenAs(result.Exit, result.Verdict)
 		s.out.printf("%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
 			result.Verdict, result.Why)

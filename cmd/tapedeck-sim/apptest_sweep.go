@@ -13,9 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/testproc"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -24,9 +22,9 @@ import (
 type testSweep struct {
 	*testCommand
 	out    *output
-	report *cireport.Report
+	report *CIReport
 	pkg    testPackage
-	binary *testproc.Binary
+	binary *TestBinary
 
 	untested bool // a package ran no test, although --run excludes none
 
@@ -37,7 +35,7 @@ type testSweep struct {
 
 // testRun is a seed or fault file with its result.
 type testRun struct {
-	testproc.Result
+	TestResult
 	request    appreplay.Request
 	index      int      // in the order of the test's runs
 	difference []string // between two repetitions
@@ -61,8 +59,8 @@ func (r *testRun) isShownBefore(other *testRun) bool {
 	return r.index < other.index
 }
 
-func (r *testRun) reportCase(pkg string) cireport.Case {
-	c := cireport.Case{Suite: pkg, Name: r.name(), Seed: r.request.Plan.Seed, Verdict: r.Verdict, Exit: r.Exit,
+func (r *testRun) reportCase(pkg string) ReportCase {
+	c := ReportCase{Suite: pkg, Name: r.name(), Seed: r.request.Plan.Seed, Verdict: r.Verdict, Exit: r.Exit,
 		Reason: r.Why, Seconds: r.took.Seconds(), Coverage: r.Coverage}
 	switch {
 	case r.Exit != sim.Passed:
@@ -73,7 +71,7 @@ func (r *testRun) reportCase(pkg string) cireport.Case {
 		c.Reason = "it does not replay exactly"
 		c.Output = strings.Join(r.difference, "\n")
 	case r.Skipped():
-		c.Verdict = cireport.Skipped
+		c.Verdict = SkippedCase
 	}
 	return c
 }
@@ -90,7 +88,7 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 	}
 	if listed.Exit != sim.Passed {
 		s.out.worsenAs(listed.Exit, listed.Verdict)
-		s.report.Add(cireport.Case{Suite: s.pkg.path, Name: "outside apptest.Run", Verdict: listed.Verdict,
+		s.report.Add(ReportCase{Suite: s.pkg.path, Name: "outside apptest.Run", Verdict: listed.Verdict,
 			Exit: listed.Exit, Reason: listed.Why, Output: listed.Output})
 		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", listed.Verdict, listed.Why, listed.Output)
 	}
@@ -153,7 +151,7 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 	status := test
 	var done, failed, skipped int
 	var stop bool
-	defer progress.Show(s.out.stderr, func() string {
+	defer commandline.ShowProgress(s.out.stderr, func() string {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return status
@@ -206,7 +204,7 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 
 // repeat runs a request as often as asked, and at least twice if it fails.
 func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
-	if r.Result, err = s.binary.Run(ctx, r.request); err != nil {
+	if r.TestResult, err = s.binary.Run(ctx, r.request); err != nil {
 		return err
 	}
 	for n := 1; (n < s.Repeat || n == 1 && r.Exit != sim.Passed) && !r.Hung && r.difference == nil; n++ {
@@ -218,7 +216,7 @@ func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
 			r.difference = r.Difference(&again)
 		}
 		if r.Exit == sim.Passed || again.Hung {
-			r.Result = again
+			r.TestResult = again
 		}
 	}
 	return nil

@@ -10,8 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -38,7 +37,7 @@ func readSample(dir string) (bugs []bug, err error) {
 	}
 	numbers := map[int]bool{}
 	for _, path := range files {
-		content, err := input.ReadFile(path)
+		content, err := commandline.ReadTextFile(path)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +77,7 @@ func (c *blindCommand) sweepAll(out *output, root, temp string, bugs []bug) []bl
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	results, done, slots := make([]blindResult, len(bugs)), 0, make(chan struct{}, workers)
-	defer progress.Show(out.stderr, func() string {
+	defer commandline.ShowProgress(out.stderr, func() string {
 		mu.Lock()
 		defer mu.Unlock()
 		return fmt.Sprintf("%d of %d bugs", done, len(bugs))

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -58,7 +58,7 @@ func (c *bugsCommand) plantAll(out *output, root, temp string, bugs []bug, done 
 	}
 	close(next)
 	var tested atomic.Int64
-	defer progress.Show(out.stderr, func() string { return fmt.Sprintf("%d of %d bugs", tested.Load(), len(bugs)) })()
+	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("%d of %d bugs", tested.Load(), len(bugs)) })()
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() {

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -229,7 +229,7 @@ func readBugs(root string, only []int) (bugs []bug, err error) {
 	}
 	numbers := map[int]string{} // each names one program that is built
 	for _, path := range files {
-		content, err := input.ReadFile(path)
+		content, err := commandline.ReadTextFile(path)
 		if err != nil {
 			return nil, err
 		}

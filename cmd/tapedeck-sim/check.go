@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/checker/drawn"
+	"github.com/tapedeck/tapedeck/internal/testkit/drawn"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

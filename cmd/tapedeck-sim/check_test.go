@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/checker/drawn"
+	"github.com/tapedeck/tapedeck/internal/testkit/drawn"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

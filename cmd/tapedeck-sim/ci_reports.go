@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -15,8 +14,8 @@ type reportFlags struct {
 }
 
 // withReports runs a sweep, and writes the reports however it ends.
-func (f reportFlags) withReports(out *output, sweep func(*cireport.Report) error) error {
-	report, err := cireport.Start(f.JUnit, f.JSON)
+func (f reportFlags) withReports(out *output, sweep func(*CIReport) error) error {
+	report, err := StartCIReport(f.JUnit, f.JSON)
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
-	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/cireport"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/appexec"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
@@ -58,17 +57,17 @@ type execSweep struct {
 
 	mu                                sync.Mutex // guards the fields below
 	out                               *output
-	report                            *cireport.Report
+	report                            *CIReport
 	runs, failed, undecided, injected int
 	hasQuotedExits                    bool
 }
 
 // Run implements the command.
 func (c *execCommand) Run(out *output) error {
-	return c.Reports.withReports(out, func(report *cireport.Report) error { return c.run(out, report) })
+	return c.Reports.withReports(out, func(report *CIReport) error { return c.run(out, report) })
 }
 
-func (c *execCommand) run(out *output, report *cireport.Report) error {
+func (c *execCommand) run(out *output, report *CIReport) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -155,7 +154,7 @@ func (c *execCommand) readPlan() error {
 func (s *execSweep) sweep(ctx context.Context) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	stopProgress := progress.Show(s.out.stderr, func() string {
+	stopProgress := commandline.ShowProgress(s.out.stderr, func() string {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return fmt.Sprintf("exec: %d runs done, %d failed", s.runs, s.failed)
@@ -229,7 +228,7 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 
 // count adds a run to the totals and the reports. It requires s.mu.
 func (s *execSweep) count(name string, request appreplay.Request, result appexec.Result, took time.Duration) {
-	entry := cireport.Case{Suite: execTest, Name: name, Seed: request.Plan.Seed, Verdict: result.Verdict,
+	entry := ReportCase{Suite: execTest, Name: name, Seed: request.Plan.Seed, Verdict: result.Verdict,
 		Exit: result.Exit, Reason: result.Why, Seconds: took.Seconds(), Coverage: result.Coverage, Files: request.Files}
 	if request.Files != "" {
 		entry.Output = result.Output

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/alecthomas/kong"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/overview"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 const helpExample = `Examples:
@@ -11,7 +11,7 @@ const helpExample = `Examples:
 	tapedeck-sim exec --seeds 1..20 -- pytest -q
 	tapedeck-sim run --seed 7`
 
-var commandGroups = []overview.Group{
+var commandGroups = []commandline.CommandGroup{
 	{Title: "Test your application", Commands: []string{"test", "exec"}},
 	{Title: "Simulate a cluster", Commands: []string{"run", "sweep", "scenario", "shrink"}},
 	{Title: "Check another system", Commands: []string{"check", "draw"}},

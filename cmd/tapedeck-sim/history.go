@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +23,7 @@ const maxIgnoredFields = 20
 // without operations, a successful publish without messages, and an unknown field that
 // resembles a missing one. It skips other unknown fields and returns up to 20 of their names.
 func readHistory(r io.Reader) (h *checker.History, final checker.Final, ignored []string, err error) {
-	if r, err = input.Text(r); err != nil {
+	if r, err = commandline.DecodeText(r); err != nil {
 		return nil, final, nil, err
 	}
 	check := &fieldCheck{}

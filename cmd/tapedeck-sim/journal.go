@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/tapedeck/tapedeck/disk/journal"
-	"github.com/tapedeck/tapedeck/disk/scratch"
+	"github.com/tapedeck/tapedeck/internal/testkit/scratch"
 	"github.com/tapedeck/tapedeck/sim"
 )
 

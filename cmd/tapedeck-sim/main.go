@@ -18,11 +18,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
-	"github.com/tapedeck/tapedeck/cmd/internal/completion"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/overview"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/internal/release"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -46,13 +43,13 @@ type cli struct {
 	Check    checkCommand    `cmd:"" help:"Check a history of client operations from any system."`
 	Draw     drawCommand     `cmd:"" help:"Generate a valid history as sample input for check."`
 
-	Completion completion.Command `cmd:"" help:"Print a shell completion script."`
-	Version    versionCommand     `cmd:"" help:"Print the version."`
+	Completion commandline.CompletionCommand `cmd:"" help:"Print a shell completion script."`
+	Version    versionCommand                `cmd:"" help:"Print the version."`
 }
 
 func newParser(c *cli) *kong.Kong {
-	return kong.Must(c, append(input.Mappers(), kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
-		overview.Help(helpExample, commandGroups, commandExamples),
+	return kong.Must(c, append(commandline.Mappers(), kong.Name("tapedeck-sim"), kong.UsageOnError(), helpTexts,
+		commandline.OverviewHelp(helpExample, commandGroups, commandExamples),
 		kong.Description("Runs a Tapedeck cluster in virtual time, injects seeded faults and checks the result."))...)
 }
 
@@ -61,7 +58,7 @@ type versionCommand struct{}
 // Run implements the command.
 func (versionCommand) Run(out *output) error {
 	info, _ := debug.ReadBuildInfo()
-	_, err := fmt.Fprintln(out, buildinfo.Describe("tapedeck-sim", info))
+	_, err := fmt.Fprintln(out, release.Describe("tapedeck-sim", info))
 	return err
 }
 
@@ -101,7 +98,7 @@ func main() {
 		debug.SetGCPercent(1600)
 	}
 	parser := newParser(new(cli))
-	if completion.Respond(parser, os.Args[1:]) {
+	if commandline.RespondToCompletion(parser, os.Args[1:]) {
 		return
 	}
 	ctx, err := parser.Parse(asMeant(os.Args[1:]))
@@ -110,8 +107,8 @@ func main() {
 		os.Exit(usageExit)
 	}
 	out := &output{}
-	out.Writer, out.stderr = progress.Streams()
-	stop := progress.Label(out.stderr, "tapedeck-sim "+ctx.Selected().Name)
+	out.Writer, out.stderr = commandline.Streams()
+	stop := commandline.ProgressLabel(out.stderr, "tapedeck-sim "+ctx.Selected().Name)
 	err = ctx.Run(out)
 	stop()
 	removeScratch()

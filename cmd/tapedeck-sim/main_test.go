@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/reference"
+	"github.com/tapedeck/tapedeck/internal/testkit/reference"
 )
 
 var updateReference = flag.Bool("update", false, "regenerate docs/reference/cli.md")

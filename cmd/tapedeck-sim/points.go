@@ -11,8 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -46,7 +45,7 @@ func (c *pointsCommand) Run(out *output) error {
 	}
 	all, failed, skipped := sim.PointFaults(points), 0, 0
 	var tried atomic.Int64
-	defer progress.Show(out.stderr, func() string { return fmt.Sprintf("%d of %d runs", tried.Load(), len(all)) })()
+	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("%d of %d runs", tried.Load(), len(all)) })()
 	for i := 0; i < len(all) && (i == 0 || c.CPU == 0 || cpuTime() < c.CPU); i++ {
 		tried.Add(1)
 		faulty := withCommand(text, all[i].String())
@@ -80,7 +79,7 @@ func (c *pointsCommand) record() (text string, points map[string]uint64, err err
 		o.Load.Progress = 0
 		plan := sim.Plan(o, sim.Run(o, nil).Strikes)
 		text = strings.Join(plan.Scenario(), "\n") + "\nverdict\n----\npassed\n"
-	} else if text, err = input.ReadFile(c.Scenario); err != nil {
+	} else if text, err = commandline.ReadTextFile(c.Scenario); err != nil {
 		return "", nil, err
 	}
 	r, err := sim.RunScenario(text, nil)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -77,7 +77,7 @@ func (c *runCommand) options() (sim.Options, error) {
 	if c.Mixed || c.NoContracts {
 		return sim.Options{}, errors.New("--mixed and --no-contracts apply to --seed, not to --tape")
 	}
-	text, err := input.ReadFile(c.Tape)
+	text, err := commandline.ReadTextFile(c.Tape)
 	if err != nil {
 		return sim.Options{}, err
 	}

@@ -8,8 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -32,10 +31,10 @@ func (c *scenarioCommand) Run(out *output) error {
 		return errors.New("--rewrite cannot update standard input")
 	}
 	var started atomic.Int64
-	defer progress.Show(out.stderr, func() string { return fmt.Sprintf("file %d of %d", started.Load(), len(c.Files)) })()
+	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("file %d of %d", started.Load(), len(c.Files)) })()
 	for _, file := range c.Files {
 		started.Add(1)
-		text, err := input.ReadFile(file)
+		text, err := commandline.ReadTextFile(file)
 		if err != nil {
 			return err
 		}

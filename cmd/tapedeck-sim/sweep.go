@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -110,7 +110,7 @@ func (c *sweepCommand) sweep(out *output, from, to uint64) tally {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	next := from
-	defer progress.Show(out.stderr, func() string {
+	defer commandline.ShowProgress(out.stderr, func() string {
 		mu.Lock()
 		defer mu.Unlock()
 		return fmt.Sprintf("%d of %d seeds, %d failed", t.seeds, to-from+1, len(t.failed))

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -49,8 +49,8 @@ func (c *viewFlags) view(out *output) (sim.View, error) {
 // parseSpan reads two moments, FROM..TO.
 func parseSpan(s string) (from, until time.Duration, err error) {
 	a, b, _ := strings.Cut(s, "..")
-	from, err1 := input.ParseDuration(a)
-	until, err2 := input.ParseDuration(b)
+	from, err1 := commandline.ParseDuration(a)
+	until, err2 := commandline.ParseDuration(b)
 	if err1 != nil || err2 != nil || from < 0 || until <= from {
 		return 0, 0, fmt.Errorf("--events=%s is not of the form 12s..12.5s", s)
 	}

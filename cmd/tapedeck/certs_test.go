@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 func expectExit(t *testing.T, command string, code int, want string) {
@@ -41,22 +40,22 @@ func TestCertsCreate(t *testing.T) {
 	expectExit(t, create+" --node n1 --renew", 0, "a.example")
 	expectExit(t, create+" --node n1 --renew --valid-for 9999d", 1, "outlive")
 	for _, id := range []model.NodeID{"n1", "n2", "n3"} {
-		files := certs.NodeFiles(dir, id)
+		files := tlsnet.NodeFiles(dir, id)
 		if _, err := tlsnet.Load(tlsnet.Config{Files: files}, id, slog.Default()); err != nil {
 			t.Error(err)
 		}
 		if info, err := os.Stat(files.Key); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", files.Key, info, err)
 		}
-		if slices.Contains(certs.Hosts(files.Cert), "10.0.0.1") != (id == "n1") {
-			t.Errorf("%s has the hosts %v", id, certs.Hosts(files.Cert))
+		if slices.Contains(tlsnet.CertificateHosts(files.Cert), "10.0.0.1") != (id == "n1") {
+			t.Errorf("%s has the hosts %v", id, tlsnet.CertificateHosts(files.Cert))
 		}
 	}
 	serve := "serve --id n1 --listen 127.0.0.1:0 --peers n1=127.0.0.1:1 --data " + t.TempDir()
 	expectExit(t, serve+" --tls-allow-plaintext", 2, "--tls-cert")
-	n2 := certs.NodeFiles(dir, "n2")
+	n2 := tlsnet.NodeFiles(dir, "n2")
 	expectExit(t, fmt.Sprint(serve, " --tls-ca ", n2.CA, " --tls-cert ", n2.Cert, " --tls-key ", n2.Key), 1, "to node n2")
-	n1, alice := certs.NodeFiles(dir, "n1"), certs.ClientFiles(dir, "alice")
+	n1, alice := tlsnet.NodeFiles(dir, "n1"), tlsnet.ClientFiles(dir, "alice")
 	serve = fmt.Sprint(serve, " --tls-ca ", n1.CA, " --tls-cert ", n1.Cert, " --tls-key ", n1.Key)
 	expectExit(t, serve+" --tls-public-cert "+alice.Cert, 2, "given together")
 	expectExit(t, serve+" --tls-public-cert "+alice.Cert+" --tls-public-key "+alice.Key, 1, "names no host")

@@ -162,7 +162,7 @@ func TestTheDiagnosisNamesOnlyCommandsThatExist(t *testing.T) {
 	flags := s.ok("", "subscription update --help") + s.ok("", "subscription skip --help") +
 		s.ok("", "subscription pause --help") + s.ok("", "subscription create --help") +
 		s.ok("", "topic update --help") + s.ok("", "quota set --help")
-	files, _ := filepath.Glob("../../internal/diagnosis/*.go")
+	files, _ := filepath.Glob("../../core/diagnosis/*.go")
 	named := 0
 	for _, name := range files {
 		source, err := os.ReadFile(name)

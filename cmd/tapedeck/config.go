@@ -14,8 +14,8 @@ import (
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/yamlfile"
+	"github.com/tapedeck/tapedeck/cmd/internal/apply"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -44,11 +44,11 @@ func (y *yamlValues) wrap(err error) error {
 }
 
 func (y *yamlValues) read(r io.Reader) error {
-	text, err := input.ReadAll(r)
+	text, err := cli.ReadText(r)
 	if err != nil {
 		return err
 	}
-	roots, err := yamlfile.Documents(text)
+	roots, err := apply.YAMLDocuments(text)
 	switch {
 	case err != nil:
 		return syntaxError(text, err)
@@ -58,13 +58,13 @@ func (y *yamlValues) read(r io.Reader) error {
 		return fmt.Errorf("line %d: more than one YAML document", roots[1].Line)
 	}
 	y.values, err = mapping(*roots[0])
-	maps.DeleteFunc(y.values, func(name string, _ yaml.Node) bool { return yamlfile.IsExtension(name) })
+	maps.DeleteFunc(y.values, func(name string, _ yaml.Node) bool { return apply.IsYAMLExtension(name) })
 	return err
 }
 
 // syntaxError returns the first mistake in an error of the YAML library.
 func syntaxError(text string, err error) error {
-	m := yamlfile.Mistakes(text, err)[0]
+	m := apply.YAMLMistakes(text, err)[0]
 	if m.Line == 0 {
 		return errors.New(m.Text)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 func unusedAddresses(t *testing.T, count int) []string {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 func TestDevServesKafka(t *testing.T) {

@@ -21,12 +21,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/clientcmd"
-	"github.com/tapedeck/tapedeck/cmd/internal/completion"
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/cmd/internal/nodecmd"
-	"github.com/tapedeck/tapedeck/cmd/internal/overview"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/node/live/timers"
 )
@@ -46,9 +42,9 @@ type root struct {
 
 	clientcmd.Commands
 
-	Help       helpCmd            `cmd:"" help:"List all commands, or show the flags of one command."`
-	Completion completion.Command `cmd:"" help:"Print a shell completion script."`
-	Version    versionCmd         `cmd:"" help:"Print the version."`
+	Help       helpCmd               `cmd:"" help:"List all commands, or show the flags of one command."`
+	Completion cli.CompletionCommand `cmd:"" help:"Print a shell completion script."`
+	Version    versionCmd            `cmd:"" help:"Print the version."`
 }
 
 // wakesOften says of a command line that it runs nodes, or a load.
@@ -71,19 +67,19 @@ func main() {
 		nodecmd.RemoveTemporary()
 		os.Exit(1)
 	})
-	stdout, stderr := progress.Streams()
+	stdout, stderr := cli.Streams()
 	os.Exit(run(ctx, os.Args[1:], &cli.Stdio{In: os.Stdin, Out: stdout, Err: stderr}))
 }
 
 // parserOptions are the command line's, but for where it writes and exits.
 func parserOptions() []kong.Option {
-	return append(input.Mappers(),
+	return append(cli.Mappers(),
 		kong.Name("tapedeck"),
 		kong.Description("A replicated publish/subscribe broker with replay."),
 		kong.DefaultEnvars("TAPEDECK"),
 		kong.Configuration(yamlResolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		overview.Help(helpExample, commandGroups, commandExamples),
+		cli.OverviewHelp(helpExample, commandGroups, commandExamples),
 		kong.PostBuild(cli.ExpandHelp),
 	)
 }
@@ -107,13 +103,13 @@ func run(ctx context.Context, args []string, std *cli.Stdio) int {
 		return 0
 	}
 	exit := -1
-	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(progress.Unwrap(std.Out), std.Err),
+	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(cli.UnwrapStream(std.Out), std.Err),
 		ignoreOtherCommands(args), kong.Exit(func(code int) { exit = code }))...)
 	if err != nil {
 		fmt.Fprintln(std.Err, "tapedeck:", err)
 		return 2
 	}
-	if completion.Respond(parser, args) {
+	if cli.RespondToCompletion(parser, args) {
 		return 0
 	}
 	args = asMeant(args)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 func TestObjectStoreAtStartup(t *testing.T) {

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/tapedeck/tapedeck/cmd/internal/overview"
+import "github.com/tapedeck/tapedeck/cmd/internal/cli"
 
 const helpExample = `Example:
 
@@ -10,7 +10,7 @@ const helpExample = `Example:
 	echo lamp | tapedeck pub orders
 	tapedeck sub orders/mail --create`
 
-var commandGroups = []overview.Group{
+var commandGroups = []cli.CommandGroup{
 	{Title: "Run a cluster", Commands: []string{"demo", "dev", "serve"}},
 	{Title: "Publish and read", Commands: []string{"pub", "sub", "fetch", "tail", "search"}},
 	{Title: "Topics and consumers", Commands: []string{"topic", "subscription", "group", "dlq", "scheduled"}},

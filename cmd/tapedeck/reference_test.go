@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/clientcmd"
-	"github.com/tapedeck/tapedeck/cmd/internal/reference"
+	"github.com/tapedeck/tapedeck/internal/testkit/reference"
 )
 
 const referencePage = "../../docs/reference/cli.md"

@@ -11,8 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 // uploadReadAndRestore returns the ID of the source cluster, and the restored cluster, which owns its objects.
@@ -53,7 +52,7 @@ func TestIntegrationS3Servers(t *testing.T) {
 	})
 	t.Run("versioned, without conditional writes", func(t *testing.T) {
 		t.Parallel()
-		server := httptest.NewServer(&s3mock.Bucket{NoConditions: true, Versioned: true})
+		server := httptest.NewServer(&s3test.MockBucket{NoConditions: true, Versioned: true})
 		t.Cleanup(server.Close)
 		uploadReadAndRestore(t, "s3://bucket?versions=delete&sse=s3&endpoint="+server.URL)
 	})
@@ -63,10 +62,10 @@ func TestIntegrationS3Servers(t *testing.T) {
 func testUnfitStoreAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	var up atomic.Bool
-	bucket := &s3mock.Bucket{ExactStartAfter: true}
+	bucket := &s3test.MockBucket{ExactStartAfter: true}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !up.Load() {
-			s3mock.Fail(w, http.StatusServiceUnavailable, "SlowDown")
+			s3test.MockFail(w, http.StatusServiceUnavailable, "SlowDown")
 			return
 		}
 		bucket.ServeHTTP(w, r)

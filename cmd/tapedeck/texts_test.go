@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/internal/release"
 )
@@ -52,14 +51,14 @@ func TestVersion(t *testing.T) {
 	info := &debug.BuildInfo{GoVersion: "go1.9", Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}}
 	const name = "tapedeck " + release.Number
-	if got := buildinfo.Describe("tapedeck", info); got != name+" commit 0123456789ab with changes go1.9" {
+	if got := release.Describe("tapedeck", info); got != name+" commit 0123456789ab with changes go1.9" {
 		t.Errorf("%q", got)
 	}
 	info.Main.Version, info.Settings = "v1.2.3", nil
-	if got := buildinfo.Describe("tapedeck", info); got != name+" go1.9" {
+	if got := release.Describe("tapedeck", info); got != name+" go1.9" {
 		t.Errorf("%q", got)
 	}
-	if got := buildinfo.Describe("tapedeck", nil); got != name {
+	if got := release.Describe("tapedeck", nil); got != name {
 		t.Errorf("without build information: %q", got)
 	}
 	// Programs, such as tools/chaos, read the cluster version from this line.

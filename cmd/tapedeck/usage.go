@@ -13,11 +13,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/buildinfo"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/release"
 )
 
 // firstSteps is what a command line without a command prints.
@@ -56,7 +55,7 @@ func asMeant(args []string) []string {
 // negativeValues keeps the parser from reading a value such as -1h as a short flag.
 func negativeValues(args []string) (out []string) {
 	for i, arg := range args {
-		_, isTime := input.ParseTime(arg, time.Now())
+		_, isTime := cli.ParseTime(arg, time.Now())
 		switch last := len(out) - 1; {
 		case arg == "--":
 			return append(out, args[i:]...)
@@ -174,7 +173,7 @@ type versionCmd struct{}
 func (versionCmd) Run(_ context.Context, std *cli.Stdio) error {
 	info, _ := debug.ReadBuildInfo()
 	_, err := fmt.Fprintf(std.Out, "%s (supports cluster version %d)\n",
-		buildinfo.Describe("tapedeck", info), compat.Latest())
+		release.Describe("tapedeck", info), compat.Latest())
 	return err
 }
 
@@ -225,7 +224,7 @@ func atLeast(v reflect.Value, least string) error {
 	case v.Type() == reflect.TypeFor[time.Duration]():
 		low, _ := time.ParseDuration(least)
 		if d := time.Duration(v.Int()); d < low {
-			return fmt.Errorf("%v is below the minimum of %v", input.FormatDuration(d), input.FormatDuration(low))
+			return fmt.Errorf("%v is below the minimum of %v", cli.FormatDuration(d), cli.FormatDuration(low))
 		}
 	case v.CanUint():
 		low, _ := strconv.ParseUint(least, 10, 64)

@@ -1,8 +1,8 @@
 package auth
 
 import (
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 // NoteUsage reports how full a policy is. Expired tokens do not count, because they make room for new ones.

@@ -65,7 +65,7 @@ const (
 	None Compression = 0
 	Zstd Compression = 1
 	S2   Compression = 2
-	// Kafka is the compressed batch of a Kafka producer, from cluster version 4 on. Package internal/kafka defines
+	// Kafka is the compressed batch of a Kafka producer, from cluster version 4 on. Package core/kafka defines
 	// the body. Only a Kafka listener stores it, and only clients that ask for it receive it.
 	Kafka Compression = 3
 )

@@ -8,7 +8,7 @@ import (
 )
 
 // A message that was a Kafka record keeps what it has no field for in the attribute TombstoneAttribute, and
-// if that is too long, in further attributes whose names start with kafkaPartPrefix. Package internal/kafka
+// if that is too long, in further attributes whose names start with kafkaPartPrefix. Package core/kafka
 // defines their content. The limits apply to the record, not to this larger encoding of it.
 const (
 	kafkaPartPrefix = TombstoneAttribute + "."

@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the facts from which internal/diagnosis judges a consumer group. A coordinator reports them from
+// This file has the facts from which core/diagnosis judges a consumer group. A coordinator reports them from
 // cluster version 6 on. A new leader knows only when the whole group last changed.
 
 // GroupHealth describes a whole consumer group.

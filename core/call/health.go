@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the facts that a coordinator adds to a Description from cluster version 6 on.
-// Package internal/diagnosis judges them.
+// Package core/diagnosis judges them.
 
 // MaxClientInfoBytes bounds each field of a ClientInfo.
 const MaxClientInfoBytes = 128

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -45,7 +44,7 @@ func PushOf(request any) model.Push {
 func updateSubscriptionFields() tagged.Fields[any] {
 	asked := from(func(r *UpdateSubscription) *model.SubscriptionSettings { return &r.Settings })
 	keep := from(func(r *UpdateSubscription) *bool { return &r.KeepPushSettings })
-	return tagged.Within(asked, settings.Subscription.Tagged(),
+	return tagged.Within(asked, SubscriptionSettings.Tagged(),
 		tagged.Value(1, "keeping the push settings without an endpoint", compat.V6, keep, (*wire.Codec).Bool))
 }
 

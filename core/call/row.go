@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -142,11 +141,11 @@ func seesSubscription[T any](ref func(*T) string) func(any) Access {
 }
 
 func topicSettings[T any](field func(*T) *model.TopicSettings) tagged.Fields[any] {
-	return tagged.Within(from(field), settings.Topic.Tagged())
+	return tagged.Within(from(field), TopicSettings.Tagged())
 }
 
 func subscriptionSettings[T any](field func(*T) *model.SubscriptionSettings) tagged.Fields[any] {
-	return tagged.Within(from(field), settings.Subscription.Tagged())
+	return tagged.Within(from(field), SubscriptionSettings.Tagged())
 }
 
 // The table and its indexes. They do not change after init.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 )
 
 // Limits of a filter.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 )
 
 // Error says what is wrong with a filter, and where.

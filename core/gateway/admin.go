@@ -8,8 +8,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
+	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -61,7 +60,7 @@ type named struct {
 }
 
 func (n named) within(t *model.Topic) *model.Error {
-	return resolve.CheckPartition(t, n.field, n.highest)
+	return model.CheckPartition(t, n.field, n.highest)
 }
 
 // partitionsOf says what lists of offsets name, in a field of the request.
@@ -92,7 +91,7 @@ func lookTopic(name string, n named) func(call.Catalog) (*model.Topic, *model.Er
 // lookTopicWithID is lookTopic for a request that may also give the topic's ID.
 func lookTopicWithID(name string, id model.TopicID, n named) func(call.Catalog) (*model.Topic, *model.Error) {
 	return func(c call.Catalog) (*model.Topic, *model.Error) {
-		t, err := resolve.Topic(c, name, id)
+		t, err := model.ResolveTopic(c, name, id)
 		if t == nil {
 			return nil, err
 		}

@@ -9,15 +9,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/gaps"
-	"github.com/tapedeck/tapedeck/core/internal/kafkagroup"
-	"github.com/tapedeck/tapedeck/core/internal/listing"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
-	"github.com/tapedeck/tapedeck/core/internal/producernames"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/schedule"
 	"github.com/tapedeck/tapedeck/core/internal/timeindex"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
+	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -72,10 +70,10 @@ type Gateway struct {
 	redrives   nodelimit.Budget
 
 	window appendWindow
-	names  producernames.Service
+	names  ProducerNames
 
-	topicPager        listing.Pager[model.Topic]
-	subscriptionPager listing.Pager[model.Subscription]
+	topicPager        Pager[model.Topic]
+	subscriptionPager Pager[model.Subscription]
 }
 
 // New makes a gateway.

@@ -8,13 +8,13 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/internal/authz"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/internal/pull"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // maxRedriveMessages bounds the messages of one Redrive.

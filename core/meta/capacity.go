@@ -2,8 +2,8 @@ package meta
 
 import (
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 // NoteUsage reports how full the catalog is.

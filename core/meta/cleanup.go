@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -18,7 +17,7 @@ func (s *state) checkChunkRoom(old *model.Topic, cleanup model.Cleanup, req call
 	switch r := req.(type) {
 	case *call.CreateTopic:
 		want = cmp.Or(r.Partitions, model.DefaultPartitions)
-		replicas = settings.Topic.Create(r.Settings).Replicas
+		replicas = call.TopicSettings.Create(r.Settings).Replicas
 		topics++
 	case *call.UpdateTopic:
 		if old == nil {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -184,7 +183,7 @@ func (s *state) noteApplied(req call.Request) {
 }
 
 // TakeDiff returns what has changed in the catalog since the last call.
-func (m *Machine) TakeDiff() catalogdiff.Diff { return m.state.diff.Take() }
+func (m *Machine) TakeDiff() Diff { return m.state.diff.Take() }
 
 // takePending finds who waits for the entry. Between LeaderStart and LeaderStop
 // every entry is of this machine's own proposing, in order; one that was passed

@@ -6,7 +6,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -46,7 +45,7 @@ func validateOptions(r *call.WithOptions) *model.Error {
 	}
 	return cmp.Or(validate(r.Request), r.Labels.Validate("labels"), validateKeys("remove_labels", r.RemoveLabels),
 		r.KafkaConfig.Validate("kafka_config"), validateKeys("kafka_config", r.RemoveKafkaConfig),
-		settings.CheckRetention("retention_time", r.Retention))
+		call.CheckRetention("retention_time", r.Retention))
 }
 
 func validateKeys(field string, keys []string) *model.Error {

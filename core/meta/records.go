@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -15,7 +14,7 @@ import (
 // tagged fields. The tags from settings.FirstTag on belong to its settings.
 
 var topicFields = tagged.Within(func(t *model.Topic) *model.TopicSettings { return &t.Settings },
-	settings.Topic.Tagged(),
+	call.TopicSettings.Tagged(),
 	tagged.List(1, "labels", compat.V2, func(t *model.Topic) *model.Labels { return &t.Labels }, call.CodeLabels),
 	tagged.Value(2, "token", compat.V2, func(t *model.Topic) *uint64 { return &t.Token }, wire.Uint),
 	tagged.Value(3, "subscription retention", compat.V2,
@@ -29,7 +28,7 @@ var topicFields = tagged.Within(func(t *model.Topic) *model.TopicSettings { retu
 )
 
 var subscriptionFields = tagged.Within(func(d *model.Subscription) *model.SubscriptionSettings { return &d.Settings },
-	settings.Subscription.Tagged(),
+	call.SubscriptionSettings.Tagged(),
 	tagged.List(1, "labels", compat.V2, func(d *model.Subscription) *model.Labels { return &d.Labels }, call.CodeLabels),
 	tagged.Value(2, "token", compat.V2, func(d *model.Subscription) *uint64 { return &d.Token }, wire.Uint),
 	tagged.Value(3, "alias", compat.V2, func(d *model.Subscription) *string { return &d.Alias }, wire.String),

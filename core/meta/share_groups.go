@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -45,8 +44,8 @@ func (s *state) ShareSubscriptions(group string) []*model.Subscription {
 
 func (s *state) indexShareGroup(d *model.Subscription) {
 	if group := d.Settings.ShareGroup; group != "" {
-		s.index.shareGroup[group] = sorted.Put(s.index.shareGroup[group], d, d.Ref(), bySubscriptionRef)
-		s.index.shareGroupNames = sorted.Put(s.index.shareGroupNames, group, group, strings.Compare)
+		s.index.shareGroup[group] = model.PutSorted(s.index.shareGroup[group], d, d.Ref(), bySubscriptionRef)
+		s.index.shareGroupNames = model.PutSorted(s.index.shareGroupNames, group, group, strings.Compare)
 	}
 }
 
@@ -55,10 +54,10 @@ func (s *state) unindexShareGroup(d *model.Subscription) {
 	if group == "" {
 		return
 	}
-	s.index.shareGroup[group] = sorted.Delete(s.index.shareGroup[group], []string{d.Ref()}, bySubscriptionRef)
+	s.index.shareGroup[group] = model.DeleteSorted(s.index.shareGroup[group], []string{d.Ref()}, bySubscriptionRef)
 	if len(s.index.shareGroup[group]) == 0 {
 		delete(s.index.shareGroup, group)
-		s.index.shareGroupNames = sorted.Delete(s.index.shareGroupNames, []string{group}, strings.Compare)
+		s.index.shareGroupNames = model.DeleteSorted(s.index.shareGroupNames, []string{group}, strings.Compare)
 	}
 }
 
@@ -147,7 +146,7 @@ func (s *state) configureGroup(r *call.ConfigureGroup) *model.Error {
 	if groupConfigBytes(&next) == 0 {
 		s.groupConfigs = slices.DeleteFunc(s.groupConfigs, func(c *model.GroupConfig) bool { return c.Name == next.Name })
 	} else {
-		s.groupConfigs = sorted.Put(s.groupConfigs, &next, next.Name, byConfigName)
+		s.groupConfigs = model.PutSorted(s.groupConfigs, &next, next.Name, byConfigName)
 	}
 	return nil
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
-	"github.com/tapedeck/tapedeck/core/internal/catalogdiff"
-	"github.com/tapedeck/tapedeck/core/internal/sorted"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -52,7 +50,7 @@ type state struct {
 	index              indexes
 	totals             totals
 	names              nameLimits
-	diff               catalogdiff.Diff
+	diff               Diff
 	definitionsVersion uint64
 	// shared marks the lists that a reader may hold. Their next change copies them.
 	shared struct{ topics, subscriptions, groups bool }
@@ -211,7 +209,7 @@ func (s *state) putTopic(t *model.Topic) {
 		s.totals.countTopic(old, -1)
 	}
 	s.totals.countTopic(t, 1)
-	s.topics = sorted.Put(unshare(s.topics, &s.shared.topics), t, t.Name, byTopicName)
+	s.topics = model.PutSorted(unshare(s.topics, &s.shared.topics), t, t.Name, byTopicName)
 	s.index.topic[t.Name], s.index.topicByID[t.ID] = t, t
 	s.diff.AddTopic(t.ID)
 	if old != nil && len(old.Partitions) != len(t.Partitions) {
@@ -224,7 +222,7 @@ func (s *state) putTopic(t *model.Topic) {
 // freeTopicName begins to drop or rename a topic.
 func (s *state) freeTopicName(t *model.Topic) {
 	s.totals.countTopic(t, -1)
-	s.topics = sorted.Delete(unshare(s.topics, &s.shared.topics), []string{t.Name}, byTopicName)
+	s.topics = model.DeleteSorted(unshare(s.topics, &s.shared.topics), []string{t.Name}, byTopicName)
 	delete(s.index.topic, t.Name)
 }
 
@@ -238,7 +236,7 @@ func (s *state) dropTopic(t *model.Topic) {
 	delete(s.index.topicByID, t.ID)
 	delete(s.index.formerName, t.ID)
 	s.diff.AddTopic(t.ID)
-	s.groups = sorted.Delete(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)), byGroupID)
+	s.groups = model.DeleteSorted(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)), byGroupID)
 	for _, id := range t.Partitions {
 		s.totals.countGroup(s.index.group[id], classOf(t), -1)
 		delete(s.index.group, id)
@@ -254,7 +252,7 @@ func (s *state) putSubscription(d *model.Subscription) {
 		delete(s.index.alias, old.Alias)
 	}
 	s.totals.countSubscription(d, 1)
-	s.subscriptions = sorted.Put(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
+	s.subscriptions = model.PutSorted(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
 	s.indexSubscription(d)
 	s.diff.AddSubscription(d.ID)
 }
@@ -285,7 +283,7 @@ func (s *state) dropSubscriptions(list ...*model.Subscription) {
 		s.diff.AddSubscription(d.ID)
 		affectsTopic = affectsTopic || d.DetachedTopic != "" || d.Retention != 0
 	}
-	s.subscriptions = sorted.Delete(unshare(s.subscriptions, &s.shared.subscriptions), refs, bySubscriptionRef)
+	s.subscriptions = model.DeleteSorted(unshare(s.subscriptions, &s.shared.subscriptions), refs, bySubscriptionRef)
 	if affectsTopic {
 		s.followSubscriptions(list[0].Topic)
 	}
@@ -306,7 +304,7 @@ func (s *state) putGroup(g *model.Group) {
 	class := classOf(s.index.topicByID[g.Topic])
 	s.totals.countGroup(s.index.group[g.ID], class, -1)
 	s.totals.countGroup(g, class, 1)
-	s.groups = sorted.Put(unshare(s.groups, &s.shared.groups), g, g.ID, byGroupID)
+	s.groups = model.PutSorted(unshare(s.groups, &s.shared.groups), g, g.ID, byGroupID)
 	s.index.group[g.ID] = g
 	s.diff.AddGroup(g.ID)
 }
@@ -324,7 +322,7 @@ func byNodeID(n *model.Node, id model.NodeID) int { return cmp.Compare(n.ID, id)
 
 // putNode adds a node or replaces the one of its name.
 func (s *state) putNode(n *model.Node) {
-	s.nodes = sorted.Put(slices.Clone(s.nodes), n, n.ID, byNodeID)
+	s.nodes = model.PutSorted(slices.Clone(s.nodes), n, n.ID, byNodeID)
 }
 
 // subscriptionsNamed returns the subscriptions whose TopicName is name. The result is valid until the next change.

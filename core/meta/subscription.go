@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -74,7 +73,7 @@ func sameSubscription(d *model.Subscription, start model.Start, asked model.Subs
 	differs(&diff, "start", describeStart(d.Start), describeStart(start))
 	differs(&diff, "mode", describeMode(there.Mode), describeMode(asked.Mode))
 	differs(&diff, "key_ordered", there.KeyOrdered, asked.KeyOrdered)
-	diff = append(diff, settings.Subscription.Differences(there, asked)...)
+	diff = append(diff, call.SubscriptionSettings.Differences(there, asked)...)
 	comparePush(&diff, there.Push, asked.Push)
 	return diff.err("subscription", d.Ref())
 }
@@ -127,7 +126,7 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	}
 	d := *old
 	set, asked := &d.Settings, r.Settings
-	*set = withoutDeadLetters(settings.Subscription.Update(*set, asked), asked)
+	*set = withoutDeadLetters(call.SubscriptionSettings.Update(*set, asked), asked)
 	var err *model.Error
 	set.Push, err = set.Push.Patch(asked.Push)
 	if r.KeepPushSettings && asked.Push.URL == model.NoPush {

@@ -5,7 +5,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/settings"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -34,7 +33,7 @@ func validate(req call.Request) *model.Error {
 		if err := validateTopic(r.Partitions, r.Settings); err != nil {
 			return err
 		}
-		return validateRetentions(settings.Topic.Create(r.Settings))
+		return validateRetentions(call.TopicSettings.Create(r.Settings))
 	case *call.UpdateTopic:
 		if err := model.ValidateTopicName("topic", r.Name); err != nil {
 			return err
@@ -76,7 +75,7 @@ func validateTopic(partitions uint32, s model.TopicSettings) *model.Error {
 	if partitions > model.MaxPartitions {
 		return model.Invalid("partitions", "%d exceeds the maximum of %d", partitions, model.MaxPartitions)
 	}
-	return settings.Topic.Validate(s)
+	return call.TopicSettings.Validate(s)
 }
 
 // validateRetentions looks at a topic's settings with the defaults filled in.
@@ -90,7 +89,7 @@ func validateRetentions(s model.TopicSettings) *model.Error {
 
 // subscriptionDefaults returns the settings that a creation stores, except for Push.
 func subscriptionDefaults(asked model.SubscriptionSettings) model.SubscriptionSettings {
-	return withoutDeadLetters(settings.Subscription.Create(asked), asked)
+	return withoutDeadLetters(call.SubscriptionSettings.Create(asked), asked)
 }
 
 // withoutDeadLetters removes the dead-letter topic if a request lifts the limit on attempts.
@@ -138,7 +137,7 @@ func validateSettings(s model.SubscriptionSettings) *model.Error {
 	if s.Mode != model.ModeOrdered && s.Mode != model.ModeShared {
 		return model.Invalid("mode", "%d is unknown; use ordered or shared", s.Mode)
 	}
-	return cmp.Or(settings.Subscription.Validate(s), s.Push.Validate())
+	return cmp.Or(call.SubscriptionSettings.Validate(s), s.Push.Validate())
 }
 
 const needsSharedMode = "requires shared mode, because its clients cannot keep the order of a partition; " +

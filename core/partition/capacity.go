@@ -1,9 +1,9 @@
 package partition
 
 import (
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 // NoteUsage reports how full a partition is, under its topic's name. Only the leader reports.

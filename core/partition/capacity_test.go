@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 func TestOnlyRecentProducersUseUpTheLimit(t *testing.T) {

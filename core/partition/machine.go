@@ -15,7 +15,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Limits bound memory, and say when a leader rolls segments. Apply reads none of
@@ -233,7 +232,7 @@ func (m *Machine) applyBatch(h group.Host, e group.Entry) {
 	ok := m.st.acceptBatch(v)
 	if ok {
 		m.hot.push(v)
-		if placeholder.Is(v) {
+		if batch.IsPlaceholder(v) {
 			m.hot.clear() // a read from the segments finds a good copy
 		}
 		m.closeOwn(v)

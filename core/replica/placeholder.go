@@ -5,8 +5,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // placeholderWait is how long after its start a replica with a placeholder lets others lead. If none can, it commits
@@ -19,6 +19,6 @@ func (r *Replica) waitsForOtherLeader() bool {
 		return false
 	}
 	return slices.ContainsFunc(r.log.entries, func(e *pb.Entry) bool {
-		return e.GetIndex() > r.applied && placeholder.Is(e.GetData())
+		return e.GetIndex() > r.applied && batch.IsPlaceholder(e.GetData())
 	})
 }

@@ -10,13 +10,13 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // Config is one replica's.
@@ -448,7 +448,7 @@ func (r *Replica) apply(es []*pb.Entry) {
 				r.beforeChange()
 				r.machine.Apply(r.host, group.Entry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
 			}
-			if placeholder.Is(e.GetData()) {
+			if batch.IsPlaceholder(e.GetData()) {
 				lost = e.GetIndex()
 			}
 		case pb.EntryConfChange, pb.EntryConfChangeV2:

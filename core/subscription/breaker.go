@@ -6,10 +6,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/group"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // ExcusedFailures counts the failures that this replica has applied without an attempt, because of a pause or a

@@ -3,12 +3,12 @@ package subscription
 import (
 	"cmp"
 
-	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/capacity"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 // NoteUsage reports how full a coordinator is, and its subscriptions that expire soon. Only the leader reports.

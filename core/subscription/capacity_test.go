@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/core/capacity"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 func (b *bench) usage() (usage capacity.Usage, expiring expiry.Notices) {

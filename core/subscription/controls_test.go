@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // controlBench is at cluster version 6. Sessions and leases outlast a test, and dead letters are never moved.

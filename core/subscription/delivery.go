@@ -7,12 +7,11 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/group"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
-	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // delivery is the leader's side of one subscription's mode: orderedDelivery or sharedDelivery.
@@ -71,8 +70,8 @@ type delivery interface {
 	processChanged(id model.MemberID)
 
 	// firstLease and leaseOf return the zero value if there is no such lease.
-	firstLease(p model.Partition) health.Lease
-	leaseOf(at state.Place) health.Lease
+	firstLease(p model.Partition) HealthLease
+	leaseOf(at state.Place) HealthLease
 	// oldestLease returns when it began, or model.Never.
 	oldestLease() model.Mono
 	// succeeded takes an ack of a message, before it is proposed.

@@ -1,8 +1,8 @@
 package subscription
 
 import (
-	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

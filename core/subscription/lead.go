@@ -5,15 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 const (
@@ -73,8 +72,8 @@ type leadSubscription struct {
 	emptyAt      model.Mono // when a pull was last granted nothing
 
 	slowReads map[model.Partition]slowRead
-	health    health.Tracker
-	outcomes  health.Outcomes
+	health    HealthTracker
+	outcomes  HealthOutcomes
 	resumeAt  model.Mono // the end of a pause
 	skips     recentSkips
 	gate      breaker.Gate

@@ -8,12 +8,11 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/health"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
-// This file connects core/internal/health to the coordinator, and collects the facts of a diagnosis.
+// This file connects core/subscription to the coordinator, and collects the facts of a diagnosis.
 
 const (
 	// Only the first notedFailures failed messages of a partition keep a report, with at most maxNoteBytes of the error.
@@ -27,12 +26,12 @@ const (
 func (s scope) observe(h group.Host) {
 	d := s.m.delivery(s.st)
 	isAttended := len(s.st.Members()) > 0
-	s.ls.health.Observe(h.Now(), len(s.st.Partitions()), func(p model.Partition) health.Observation {
+	s.ls.health.Observe(h.Now(), len(s.st.Partitions()), func(p model.Partition) HealthObservation {
 		part := s.st.Partition(p)
-		counts := health.Counts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
+		counts := HealthCounts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
 		first := d.firstLease(p)
 		isAttended = isAttended || first.Holder != 0
-		return health.Observation{Counts: counts, Cursor: part.Cursor(), First: first}
+		return HealthObservation{HealthCounts: counts, Cursor: part.Cursor(), First: first}
 	})
 	s.ls.health.Attended(h.Now(), isAttended)
 }
@@ -74,7 +73,7 @@ func (s scope) observeNack(h group.Host, w *wait, req *call.NackCursors) {
 		w.holder = req.Member
 	}
 	if req.Unavailable != "" && lease.Holder != 0 {
-		s.ls.health.Failed(h.Now(), health.Failure{PartitionOffset: last, Member: w.holder,
+		s.ls.health.Failed(h.Now(), HealthFailure{PartitionOffset: last, Member: w.holder,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
 }
@@ -114,7 +113,7 @@ func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *
 		if len(part.Failed()) > notedFailures {
 			part.notes.edit(part.Failed()[notedFailures].Offset()).report = nil
 		}
-		s.ls.health.Failed(h.Now(), health.Failure{
+		s.ls.health.Failed(h.Now(), HealthFailure{
 			PartitionOffset: call.PartitionOffset{Partition: at.Partition, Offset: at.Offset},
 			Member:          note.member,
 			Error:           note.text,
@@ -210,26 +209,26 @@ func (s scope) describeFailed(p notedPartition, now model.Mono, age model.Wall) 
 	return out
 }
 
-func (d *orderedDelivery) firstLease(p model.Partition) health.Lease {
+func (d *orderedDelivery) firstLease(p model.Partition) HealthLease {
 	return d.leaseOf(state.Place{Partition: p, Offset: d.st.Partition(p).Cursor()})
 }
 
-func (d *orderedDelivery) leaseOf(at state.Place) health.Lease {
+func (d *orderedDelivery) leaseOf(at state.Place) HealthLease {
 	mem, part := d.at(at.Partition), d.st.Partition(at.Partition)
 	owner := d.ls.sessions[part.Owner()]
 	if owner == nil || part.IsAcked(at.Offset) {
-		return health.Lease{}
+		return HealthLease{}
 	}
 	for _, l := range mem.leases {
 		if at.Offset < l.to {
-			return health.Lease{Holder: owner.joined, Offset: at.Offset, Since: l.since}
+			return HealthLease{Holder: owner.joined, Offset: at.Offset, Since: l.since}
 		}
 	}
 	// Only the owner's reports show what it still has from an earlier leader.
 	if at.Offset >= mem.delivered && at.Offset < min(mem.reportedEnd, mem.backFrom) {
-		return health.Lease{Holder: owner.joined, Offset: at.Offset, Since: d.m.lead.since}
+		return HealthLease{Holder: owner.joined, Offset: at.Offset, Since: d.m.lead.since}
 	}
-	return health.Lease{}
+	return HealthLease{}
 }
 
 func (d *orderedDelivery) oldestLease() model.Mono {
@@ -252,22 +251,22 @@ func (d *orderedDelivery) leasedEnds() (ends []state.Place) {
 	return ends
 }
 
-func (d *sharedDelivery) firstLease(p model.Partition) health.Lease {
+func (d *sharedDelivery) firstLease(p model.Partition) HealthLease {
 	for l := range d.noted(p).timedLeases() {
 		if l.State.Expires() {
-			return health.Lease{Holder: l.Session, Offset: l.From, Since: l.Since}
+			return HealthLease{Holder: l.Session, Offset: l.From, Since: l.Since}
 		}
 	}
-	return health.Lease{}
+	return HealthLease{}
 }
 
-func (d *sharedDelivery) leaseOf(at state.Place) health.Lease {
+func (d *sharedDelivery) leaseOf(at state.Place) HealthLease {
 	part := d.noted(at.Partition)
 	held := part.Leases().Find(at.Offset)
 	if !held.State.HasLease() {
-		return health.Lease{}
+		return HealthLease{}
 	}
-	return health.Lease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
+	return HealthLease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
 }
 
 func (d *sharedDelivery) oldestLease() model.Mono {

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // testLog is partition 0 as a gateway sees it. key is nil without key order.

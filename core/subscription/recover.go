@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/consumergroup"
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/core/wire"

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
-	"github.com/tapedeck/tapedeck/core/internal/shareflow"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
@@ -19,8 +18,8 @@ func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil
 }
 
-func (mb memberBacklog) held() shareflow.Held {
-	return shareflow.Held{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
+func (mb memberBacklog) held() ShareHeld {
+	return ShareHeld{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
 }
 
 // holdsBackGrant reports whether a share consumer's pull must wait before it reads, and then sets its wait limit.
@@ -30,7 +29,7 @@ func (d *sharedDelivery) holdsBackGrant(now model.Mono, req *call.Grant, resp *c
 		return false
 	}
 	c, session := d.worker(req.Member), d.ls.sessions[req.Member].joined
-	var race shareflow.Race
+	var race ShareRace
 	for i := range d.reservations {
 		if r := &d.reservations[i]; r.session == session && r.expires > now && !r.scope.Equal(req.Scope) {
 			race.Reserved += r.messages

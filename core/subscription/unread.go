@@ -11,7 +11,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
-	"github.com/tapedeck/tapedeck/core/internal/receipt"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
@@ -26,12 +25,12 @@ const assumedDeadline = time.Minute
 
 // streamClient is what a leader remembers of the client of a Pub/Sub stream.
 type streamClient struct {
-	receipt.Tracker
+	ReceiptTracker
 	stream uint64 // see call.Buffered
 }
 
 func newStreamClient(mb *state.Member) *streamClient {
-	return &streamClient{Tracker: receipt.Resume(mb.ExtendsOnReceipt())}
+	return &streamClient{ReceiptTracker: ReceiptResume(mb.ExtendsOnReceipt())}
 }
 
 // noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
@@ -92,7 +91,7 @@ func (d *sharedDelivery) noteExtended(h group.Host, session, delivery uint64) (h
 	if !wasShort && d.hasShortLeases(c.client) {
 		for p := range d.st.Partitions() {
 			part := d.noted(model.Partition(p))
-			part.notes.timers.Shorten(part.Leases(), session, h.Now().Add(receipt.ShortLease))
+			part.notes.timers.Shorten(part.Leases(), session, h.Now().Add(ShortLease))
 		}
 	}
 	return wasClosed

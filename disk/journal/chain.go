@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/disk/record"
 )
 
@@ -48,7 +48,7 @@ func (c *chain) fileName(first uint64) string {
 // begin makes the folder of the next generation; began makes it durable.
 func (c *chain) begin(next disk.Generation) error {
 	folder := c.e.folder(next)
-	if err := owner.Mkdir(folder, folderMode); err != nil {
+	if err := osdisk.MkdirOwned(folder, folderMode); err != nil {
 		return c.fail(err)
 	}
 	c.folder, c.next = folder, 1

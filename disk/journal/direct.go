@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 )
 
 const (
@@ -127,7 +127,7 @@ func (j *direct) closeFile() error {
 // create begins a file, new or used before, whose name the generation's folder
 // then keeps.
 func (j *direct) create(flags int) error {
-	f, err := owner.OpenFile(j.fileName(j.next), os.O_RDWR|flags, fileMode)
+	f, err := osdisk.OpenOwned(j.fileName(j.next), os.O_RDWR|flags, fileMode)
 	if err != nil {
 		return j.fail(err)
 	}

@@ -45,7 +45,7 @@ import (
 	"github.com/tidwall/wal"
 
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/disk/record"
 )
 
@@ -147,7 +147,7 @@ func (e *Engine) take() error {
 	if e.lock != nil {
 		return nil
 	}
-	f, err := owner.OpenFile(filepath.Join(e.dir, lockName), os.O_RDWR|os.O_CREATE, fileMode)
+	f, err := osdisk.OpenOwned(filepath.Join(e.dir, lockName), os.O_RDWR|os.O_CREATE, fileMode)
 	if errors.Is(err, syscall.EROFS) {
 		return nil // nobody can write here, this engine neither
 	}
@@ -299,7 +299,7 @@ func (e *Engine) Remove(g record.Found) error {
 
 // Open implements record.Engine.
 func (e *Engine) Open() (disk.Journal, error) {
-	if err := owner.MkdirAll(e.dir, folderMode); err != nil {
+	if err := osdisk.MkdirAllOwned(e.dir, folderMode); err != nil {
 		return nil, full(err)
 	}
 	if err := e.take(); err != nil {

@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
-	"github.com/tapedeck/tapedeck/disk/internal/space"
+	"github.com/tapedeck/tapedeck/disk/osdisk"
 )
 
 // Files of generations that went are written over rather than removed and made
@@ -44,7 +43,7 @@ func (e *Engine) clearSpares() error {
 	if err := os.RemoveAll(folder); err != nil {
 		return err
 	}
-	return owner.Mkdir(folder, folderMode)
+	return osdisk.MkdirOwned(folder, folderMode)
 }
 
 // discard puts a file of a generation that holds nothing any more among the spares, or
@@ -76,7 +75,7 @@ func (e *Engine) roomy() bool {
 	}
 	var st unix.Statfs_t
 	err := unix.Statfs(e.dir, &st)
-	return err != nil || space.Free(&st) >= e.spareRoom
+	return err != nil || osdisk.FreeSpace(&st) >= e.spareRoom
 }
 
 // reuse gives a spare file a new name, which must be free; false: there is none.

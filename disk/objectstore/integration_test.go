@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/filestore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3store"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 

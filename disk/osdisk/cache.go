@@ -7,8 +7,6 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
 )
 
 const (
@@ -113,7 +111,7 @@ func (c *fileCache) openDescriptor(path string, flag int, wait bool) (*os.File, 
 	c.flushOldest()
 	for {
 		c.mu.Unlock()
-		file, err := owner.OpenFile(path, flag, 0o640)
+		file, err := OpenOwned(path, flag, 0o640)
 		if err == nil {
 			// The lock tells paced deletion that the file is still being read.
 			_ = unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB)

@@ -6,8 +6,6 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tapedeck/tapedeck/disk/internal/space"
 )
 
 // A twentieth of the inodes, within these limits, is left for the journal, checkpoints and
@@ -31,7 +29,7 @@ func (f *FS) Free() (uint64, error) {
 	if f.lowOnInodes(st.Files, st.Ffree) {
 		return 0, nil
 	}
-	return space.Free(&st), nil
+	return FreeSpace(&st), nil
 }
 
 // lowOnInodes ignores file systems without a limit, which report no inodes or never a free one.

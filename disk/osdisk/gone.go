@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
 )
 
 // GoneFolder holds large files that were removed, until the disk has taken them back.
@@ -78,7 +76,7 @@ func (g *gone) put(dir, file string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	to := filepath.Join(dir, GoneFolder)
-	if err := owner.Mkdir(to, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := MkdirOwned(to, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return false
 	}
 	g.last = max(g.last+1, time.Now().UnixNano()) // others may be left of an earlier run

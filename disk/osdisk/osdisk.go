@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/disk/internal/owner"
 )
 
 // LockFile is the lock in the folder itself; hidden from ReadDir.
@@ -65,7 +64,7 @@ func Open(dir string) (*FS, error) {
 	if err := makeDurable(dir); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
-	lock, err := owner.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
+	lock, err := OpenOwned(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("open the data directory's lock: %w", err)
 	}
@@ -197,7 +196,7 @@ func (f *FS) MkdirAll(dir string) error {
 	if err != nil {
 		return err
 	}
-	return full(owner.MkdirAll(p, 0o750))
+	return full(MkdirAllOwned(p, 0o750))
 }
 
 // ReadDir implements disk.FS.

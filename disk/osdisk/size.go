@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tapedeck/tapedeck/disk/internal/space"
 )
 
 // Size returns the capacity of the directory's file system, without the blocks that only root may use.
@@ -14,5 +12,5 @@ func (f *FS) Size() (uint64, error) {
 	if err := unix.Statfs(f.dir, &st); err != nil {
 		return 0, fmt.Errorf("size of the file system of %s: %w", f.dir, err)
 	}
-	return space.Size(&st), nil
+	return TotalSpace(&st), nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // openFiles is how many rolled files, with their indexes, a store keeps open.
@@ -187,7 +186,7 @@ func (s *Store) Append(b []byte) error {
 		return err
 	}
 	// A placeholder keeps the room of a lost batch for Restore. Reads find it corrupt.
-	if _, err := batch.Parse(b); err != nil && !placeholder.Is(b) {
+	if _, err := batch.Parse(b); err != nil && !batch.IsPlaceholder(b) {
 		return fmt.Errorf("append to %s: %w", s.dir, err)
 	}
 	p := s.active()

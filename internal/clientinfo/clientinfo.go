@@ -15,7 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 )
 
-// Header names a client's library and release, such as "tapedeck-go/0.6.0". User-Agent is the fallback.
+// Header names a client's library and release, such as "tapedeck-go/0.7.0". User-Agent is the fallback.
 const Header = "Tapedeck-Client"
 
 // googleHeader is its counterpart in Google's libraries, whose User-Agent often names only gRPC.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 )
 
 // IsPortable reports whether records that a Decompressor has expanded to size bytes have the form that Kafka's clients

@@ -15,8 +15,6 @@ import (
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/genproto/googleapis/rpc/status"
-
-	"github.com/tapedeck/tapedeck/net/upgrade"
 )
 
 const (
@@ -55,10 +53,10 @@ type Handler struct {
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if !upgrade.Wanted(w, req, protocol, "direct RPC clients") {
+	if !WantsUpgrade(w, req, protocol, "direct RPC clients") {
 		return
 	}
-	conn, err := upgrade.Accept(w, protocol)
+	conn, err := AcceptUpgrade(w, protocol)
 	if err != nil {
 		return
 	}

@@ -15,8 +15,6 @@ import (
 	"connectrpc.com/connect/v2"
 	"github.com/bytedance/gopkg/lang/dirtmake"
 	"google.golang.org/genproto/googleapis/rpc/status"
-
-	"github.com/tapedeck/tapedeck/net/upgrade"
 )
 
 const (
@@ -159,7 +157,7 @@ func (t *Transport) dial(ctx context.Context) (*conn, error) {
 	defer cancel()
 	unwatch := context.AfterFunc(short, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, readBytes), authorization: header.Get("Authorization")}
-	resp, err := upgrade.Ask(raw, c.in, "http://"+t.Address+Path, protocol, header)
+	resp, err := AskUpgrade(raw, c.in, "http://"+t.Address+Path, protocol, header)
 	if unwatch() && err == nil && resp.StatusCode == http.StatusSwitchingProtocols &&
 		resp.Header.Get("Upgrade") == protocol {
 		return c, nil

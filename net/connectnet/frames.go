@@ -15,8 +15,8 @@ import (
 	"github.com/bytedance/gopkg/lang/dirtmake"
 
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/upgrade"
 )
 
 // Packets go in frames over a connection of their own, for which the sender asks
@@ -119,7 +119,7 @@ func (p *peer) negotiate(conn net.Conn, address string) (*bufio.Reader, error) {
 		return nil, err
 	}
 	r := bufio.NewReader(conn)
-	resp, err := upgrade.Ask(conn, r, "http://"+address+framesPath, framesProtocol, http.Header{
+	resp, err := callnet.AskUpgrade(conn, r, "http://"+address+framesPath, framesProtocol, http.Header{
 		fromHeader: {string(p.net.cfg.Self)}, toHeader: {string(p.id)}, advertiseHeader: {p.net.cfg.Advertise},
 		clusterHeader: {p.net.clusterID()}, clientAuthHeader: {string(p.net.clientAuth())},
 		memberHeader: {p.net.isMember(p.id, address)},
@@ -179,7 +179,7 @@ func length(packet [][]byte) (n int) {
 
 // ServeHTTP takes a peer's frames.
 func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if !upgrade.Wanted(w, req, framesProtocol, "cluster nodes") {
+	if !callnet.WantsUpgrade(w, req, framesProtocol, "cluster nodes") {
 		return
 	}
 	from, err := r.authenticate(req.Context(), req.Header.Get(fromHeader), req.Header.Get(toHeader))
@@ -202,7 +202,7 @@ func (r receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	r.net.setAdvertised(from, req.Header.Get(advertiseHeader))
-	conn, err := upgrade.Accept(w, framesProtocol)
+	conn, err := callnet.AcceptUpgrade(w, framesProtocol)
 	if err != nil {
 		r.net.cfg.Log.Debug("a peer's connection was not upgraded", "peer", from, "cause", err)
 		return

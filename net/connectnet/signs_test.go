@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
 )
 
 // watchSigns starts n1 with a peer at an address, and returns a function that waits for a sign that contains a text,
@@ -38,9 +38,9 @@ func watchSigns(t *testing.T, address string, configure func(*Config)) (await fu
 
 func TestAPeerThatRespondsWithAnErrorShowsASignOfLifeUntilItStops(t *testing.T) {
 	t.Parallel()
-	ca, otherCA := must(certs.Open(t.TempDir())), must(certs.Open(t.TempDir()))
+	ca, otherCA := must(tlsnet.OpenAuthority(t.TempDir())), must(tlsnet.OpenAuthority(t.TempDir()))
 	plaintext := func(*Config) {}
-	signedBy := func(ca *certs.Authority) func(*Config) {
+	signedBy := func(ca *tlsnet.Authority) func(*Config) {
 		return func(c *Config) { c.TLS = credentialsOf(ca, c.Self, false) }
 	}
 	for _, c := range []struct {

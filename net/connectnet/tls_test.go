@@ -10,7 +10,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 func must[T any](v T, err error) T {
@@ -20,13 +19,13 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func credentialsOf(ca *certs.Authority, id model.NodeID, allowPlaintext bool) *tlsnet.Credentials {
+func credentialsOf(ca *tlsnet.Authority, id model.NodeID, allowPlaintext bool) *tlsnet.Credentials {
 	cfg := tlsnet.Config{Files: must(ca.IssueNode(id, nil, time.Hour)), AllowPlaintext: allowPlaintext}
 	return must(tlsnet.Load(cfg, id, slog.New(slog.DiscardHandler)))
 }
 
 func TestTransportOverTLS(t *testing.T) {
-	ca := must(certs.Open(t.TempDir()))
+	ca := must(tlsnet.OpenAuthority(t.TempDir()))
 	both(t, func(t *testing.T, w *world) {
 		w.configure = func(c *Config) { c.TLS = credentialsOf(ca, c.Self, false) }
 		packetsArrive(t, w)
@@ -35,7 +34,7 @@ func TestTransportOverTLS(t *testing.T) {
 }
 
 func TestAllowPlaintextReachesBothKindsOfPeer(t *testing.T) {
-	ca := must(certs.Open(t.TempDir()))
+	ca := must(tlsnet.OpenAuthority(t.TempDir()))
 	both(t, func(t *testing.T, w *world) {
 		for _, other := range []*tlsnet.Credentials{nil, credentialsOf(ca, "n2", false)} {
 			all := map[model.NodeID]*tlsnet.Credentials{"n1": credentialsOf(ca, "n1", true), "n2": other}
@@ -65,7 +64,7 @@ func expectRefusal(t *testing.T, w *world, want string) {
 }
 
 func TestPeersAreBoundToTheirCertificates(t *testing.T) {
-	ca := must(certs.Open(t.TempDir()))
+	ca := must(tlsnet.OpenAuthority(t.TempDir()))
 	n1, n2, n3 := credentialsOf(ca, "n1", false), credentialsOf(ca, "n2", false), credentialsOf(ca, "n3", false)
 	files := must(ca.IssueClient("n1", time.Hour))
 	asClient := must(tlsnet.DialClient(new(net.Dialer).DialContext, nil, files))
@@ -97,7 +96,7 @@ func TestPeersAreBoundToTheirCertificates(t *testing.T) {
 }
 
 func TestMissingClientAuthIsRefusedWhicheverNodeDials(t *testing.T) {
-	ca := must(certs.Open(t.TempDir()))
+	ca := must(tlsnet.OpenAuthority(t.TempDir()))
 	both(t, func(t *testing.T, w *world) {
 		for secured, want := range map[model.NodeID]string{"n1": "without authentication", "n2": authRequiredText} {
 			var reported atomic.Value

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 func cpuNanoseconds() int64 {
@@ -24,7 +23,7 @@ func cpuNanoseconds() int64 {
 
 // BenchmarkTransfer reports the CPU time that both ends spend on vectored writes over loopback.
 func BenchmarkTransfer(b *testing.B) {
-	node, files := newNode(must(certs.Open(b.TempDir())), "n1")
+	node, files := newNode(must(tlsnet.OpenAuthority(b.TempDir())), "n1")
 	stock := &tls.Config{
 		Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(files.Cert, files.Key))}, RootCAs: x509.NewCertPool(),
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 // expiringCertificate is a client's certificate, or one of its issuers, in its notice period.

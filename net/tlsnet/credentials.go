@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 // pollInterval is how often Watch reads the files. Polling also sees replaced symbolic links,

@@ -17,7 +17,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 var (
@@ -32,9 +31,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newCA(t *testing.T) *certs.Authority { return must(certs.Open(t.TempDir())) }
+func newCA(t *testing.T) *tlsnet.Authority { return must(tlsnet.OpenAuthority(t.TempDir())) }
 
-func newNode(ca *certs.Authority, id model.NodeID) (*tlsnet.Credentials, tlsnet.Files) {
+func newNode(ca *tlsnet.Authority, id model.NodeID) (*tlsnet.Credentials, tlsnet.Files) {
 	files := must(ca.IssueNode(id, nil, time.Hour))
 	return must(tlsnet.Load(tlsnet.Config{Files: files}, id, quiet)), files
 }

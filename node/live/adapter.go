@@ -11,10 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/decoder"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
@@ -71,7 +69,7 @@ func (b Backend) Rules(ctx context.Context) (auth.Rules, *model.Error) {
 // RecordRefusal logs an error that ends a consumer of the subscription with an alias, which need not exist. The
 // subscription's description then shows the error.
 func (b Backend) RecordRefusal(ctx context.Context, alias string, err *model.Error) {
-	b.dispatcher.RecordRefusal(ctx, refusals.Cause{Reason: err.Message, PubSubName: alias}, false, clientinfo.Of(ctx))
+	b.dispatcher.RecordRefusal(ctx, services.RefusalCause{Reason: err.Message, PubSubName: alias}, false, clientinfo.Of(ctx))
 }
 
 // BoundWait shortens a long poll so that it ends before the deadline of ctx.
@@ -120,10 +118,10 @@ func CatalogPage[T any](req PageRequest, list string, order call.Order[T]) call.
 }
 
 // DecodeBatch returns the messages of a batch in any compression that a node accepts.
-func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(decoder.Uncached) }
+func DecodeBatch(v batch.View) ([]batch.Message, error) { return v.Messages(admission.UncachedDecoder) }
 
 // NewSlicer returns a batch.Slicer for every compression that a node accepts. An Adapter uses Backend.NewSlicer.
-func NewSlicer() *batch.Slicer { return &batch.Slicer{Unpack: decoder.Uncached} }
+func NewSlicer() *batch.Slicer { return &batch.Slicer{Unpack: admission.UncachedDecoder} }
 
 // RouteClient returns the client's address if ctx, as passed to Config.InterceptContext, belongs to a request to a
 // plain HTTP route, such as an adapter's, and otherwise "". The CallInfo of such a request has no address.

@@ -12,15 +12,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/costload"
+	"github.com/tapedeck/tapedeck/internal/testkit/churn"
 )
 
 // maxHeapGrowth is what one load may add to the live heap of a node with 256 MiB, together with its clients.
 const maxHeapGrowth = 160 << 20
 
-func (n *costNode) target() *costload.Target {
+func (n *costNode) target() *churn.CostTarget {
 	denied := n.post(adminToken, "tapedeck.v1.AuthService/CreateToken", `{"principal":"denied"}`)["secret"].(string)
-	target := &costload.Target{Address: strings.TrimPrefix(n.URL(), "http://"), Kafka: n.kafka,
+	target := &churn.CostTarget{Address: strings.TrimPrefix(n.URL(), "http://"), Kafka: n.kafka,
 		Dial: new(net.Dialer).DialContext, Token: adminToken, DeniedToken: denied, Replicas: 1}
 	n.t.Cleanup(target.Close)
 	return target
@@ -58,9 +58,9 @@ func checkHeap(t *testing.T, load func(ctx context.Context) error) {
 
 // TestIntegrationRequestCostsOfStoredBatches reads each shape of batch with each kind of reader.
 func TestIntegrationRequestCostsOfStoredBatches(t *testing.T) {
-	shapes := []costload.Shape{costload.Long}
+	shapes := []churn.CostShape{churn.CostloadLong}
 	if *costScale == 1 {
-		shapes = append(shapes, costload.Many, costload.Plain)
+		shapes = append(shapes, churn.CostloadMany, churn.CostloadPlain)
 	}
 	for _, shape := range shapes {
 		t.Run(shape.Name, func(t *testing.T) {

@@ -25,9 +25,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
-	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 )
 
 const (

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 )
 
 var costScale = flag.Int("cost.scale", 32, "the cost test's lists have 1/N of their limits")

@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -64,7 +63,7 @@ func TestJoinNeedsACertificateAnUnusedIDAndTheRightCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	issue := func(from string, id model.NodeID) *tlsnet.Config {
-		ca, err := certs.Open(from)
+		ca, err := tlsnet.OpenAuthority(from)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,15 +20,12 @@ import (
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/backlog"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/httpapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/kafkaapi"
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
 	"github.com/tapedeck/tapedeck/node/live/internal/pusher"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
@@ -85,7 +82,7 @@ func open(cfg Config) (*Node, engine.Host, error) {
 	if files, ok := cfg.FS.(admission.DescriptorCache); ok {
 		files.SetMaxOpenFiles(budgets.StorageFiles)
 	}
-	pacer := backlog.NewPacer(engine.ComputeWorkers, n.metrics.ObserveBacklogDelay)
+	pacer := engine.NewDeletionPacer(engine.ComputeWorkers, n.metrics.ObserveBacklogDelay)
 	h, err := node.Open(node.Config{
 		Core: core.Config{
 			Self: cfg.ID, Peers: cfg.Peers, Bootstrap: cfg.Bootstrap, Seed: randomID(), Placement: cfg.Placement,
@@ -165,11 +162,11 @@ func (n *Node) start(h engine.Host) {
 		n.metrics.WatchTLS(n.credentials, cfg.TLS.PublicCert != "")
 		e.Go(func() { n.credentials.Watch(e.Context()) })
 	}
-	n.metrics.Registerer.MustRegister(monitor.Collector(n.push.Collect))
+	n.metrics.Registerer.MustRegister(engine.Collector(n.push.Collect))
 	d := &services.Dispatcher{
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,
 		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(), Push: n.push,
-		Refusals: refusals.NewLog(string(cfg.ID), n.log), ServesPubSub: cfg.Adapter != nil,
+		Refusals: services.NewRefusalLog(string(cfg.ID), n.log), ServesPubSub: cfg.Adapter != nil,
 	}
 	n.guard.OnPublishThrottle = d.RecordPublishThrottle
 	n.server = httpapi.New(httpapi.Config{

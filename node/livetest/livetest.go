@@ -26,8 +26,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
-	"github.com/tapedeck/tapedeck/internal/ports"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -46,7 +46,7 @@ type Cluster struct {
 	releasePorts sync.Once
 
 	options   Options
-	authority *certs.Authority // nil without TLS
+	authority *tlsnet.Authority // nil without TLS
 }
 
 // Start starts a cluster that ends with the test.
@@ -78,7 +78,7 @@ func New(dir string, nodes int) (*Cluster, error) { return NewWith(dir, nodes, O
 func NewWith(dir string, nodes int, options Options) (c *Cluster, err error) {
 	c = &Cluster{dir: dir, options: options}
 	if options.TLS {
-		if c.authority, err = certs.Open(c.certsDir()); err != nil {
+		if c.authority, err = tlsnet.OpenAuthority(c.certsDir()); err != nil {
 			return nil, err
 		}
 	}

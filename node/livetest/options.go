@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -29,7 +28,7 @@ func (c *Cluster) ClientTLS(principal string) (tlsnet.Files, error) {
 	case c.authority == nil:
 		return tlsnet.Files{}, errors.New("the cluster was started without Options.TLS")
 	case principal == "":
-		return tlsnet.Files{CA: certs.ClientFiles(c.certsDir(), "").CA}, nil
+		return tlsnet.Files{CA: tlsnet.ClientFiles(c.certsDir(), "").CA}, nil
 	}
 	return c.authority.IssueClient(principal, certificateLifetime)
 }

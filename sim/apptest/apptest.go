@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 	"github.com/tapedeck/tapedeck/sim"
-	"github.com/tapedeck/tapedeck/sim/apptest/internal/memstore"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
@@ -60,8 +59,8 @@ type Cluster struct {
 	network  *memnet.Network
 	history  *recorder
 	log      eventLog
-	admin    *client.Client  // no fault targets its host
-	store    *memstore.Store // nil without Options.ObjectStore
+	admin    *client.Client // no fault targets its host
+	store    *MemoryStore   // nil without Options.ObjectStore
 	security security
 	// advertised maps the nodes' addresses to the real ones that clients are told. It is nil in virtual time.
 	advertised map[string]string
@@ -109,7 +108,7 @@ func (c *Cluster) run(test func()) {
 	c.producers = map[string]*client.Producer{}
 	c.respond(appreplay.Report{Started: true})
 	if c.options.ObjectStore {
-		c.store = memstore.New(c.random(streamStore))
+		c.store = NewMemoryStore(c.random(streamStore))
 	}
 	c.checkPlan()
 	c.allowsNoFaults = c.fixed && len(c.plan.Faults) == 0

@@ -11,9 +11,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/internal/testkit/memdisk"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 func TestSeedFixesTheSchedule(t *testing.T) {
@@ -97,12 +96,12 @@ func TestEachFaultHasAnEffect(t *testing.T) {
 }
 
 func TestCheckerFindsALostWrite(t *testing.T) {
-	files := failing.Run(t, func() {
+	files := testrun.RunFailing(t, func() {
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) {
 			c.CreateTopic("orders", 1)
 			c.Publish("orders", "", "lamp")
 			c.Crash("n1")
-			c.nodes[0].disk, c.admin = memdisk.New(c.random(streamDisks)), c.Client()
+			c.nodes[0].disk, c.admin = NewMemoryDisk(c.random(streamDisks)), c.Client()
 			c.Restart("n1")
 			c.Heal()
 			c.CreateTopic("orders", 1)
@@ -116,7 +115,7 @@ func TestCheckerFindsALostWrite(t *testing.T) {
 }
 
 func TestMistakesAreReported(t *testing.T) {
-	files := failing.Run(t, func() {
+	files := testrun.RunFailing(t, func() {
 		for _, mistake := range []func(*Cluster){
 			func(c *Cluster) { c.Crash("n7") },
 			func(c *Cluster) { c.StartFaults("flood") },
@@ -144,10 +143,10 @@ func TestMistakesAreReported(t *testing.T) {
 
 // net/http recovers panics, and the client's retry hides them.
 func TestHandlerPanicFailsTheTest(t *testing.T) {
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) {
 			var panicked atomic.Bool
-			c.history.calls = history.NewExternal(func(v batch.View) ([]batch.Message, error) {
+			c.history.calls = world.NewExternalRecorder(func(v batch.View) ([]batch.Message, error) {
 				if !panicked.Swap(true) {
 					panic("planted")
 				}

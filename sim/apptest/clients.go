@@ -13,7 +13,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 )
 
@@ -37,7 +37,7 @@ func (c *Cluster) clientConfig(p *memnet.Process) client.Config {
 		cfg.Addresses = append(cfg.Addresses, peer.Address)
 	}
 	c.security.configure(&cfg)
-	clienthook.ObserveHandlers(&cfg, c.observeHandler)
+	clientinfo.ObserveHandlers(&cfg, c.observeHandler)
 	return cfg
 }
 

@@ -11,7 +11,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 // publishOnce makes a function count as working. It needs the topic t.
@@ -57,7 +57,7 @@ func TestFaultsWaitForASlowService(t *testing.T) {
 }
 
 func TestRunWithoutTrafficUnderFaultsIsUndecided(t *testing.T) {
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) { runSlowService(c, 10) })
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) { c.StartFaults() })
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) {

@@ -14,7 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 // consumeInGroup reads partition 0 of the topic in as a member of the group g. Any error ends it.
@@ -200,7 +200,7 @@ func TestRestartAfterACrash(t *testing.T) {
 }
 
 func TestAwaitCommittedReportsWhatIsMissing(t *testing.T) {
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		for _, names := range [][2]string{{"g", "in"}, {"nobody", "in"}, {"g", "missing"}} {
 			Run(t, Options{Nodes: 1, Kafka: true, Timeout: 10 * time.Second}, func(_ *testing.T, c *Cluster) {
 				c.CreateTopic("in", 2)

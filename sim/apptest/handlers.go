@@ -10,7 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -38,7 +38,7 @@ func (f injection) slowHandlers() {
 }
 
 // observeHandler is a clienthook.HandlerObserver.
-func (c *Cluster) observeHandler(ctx context.Context, h clienthook.HandlerCall) func(int, bool) {
+func (c *Cluster) observeHandler(ctx context.Context, h clientinfo.HandlerCall) func(int, bool) {
 	l := &c.handlers
 	calls := l.begin(h, c.log.now())
 	// A member has a key until it has settled the message, or until the handler's context ends.
@@ -77,7 +77,7 @@ func (c *Cluster) observeHandler(ctx context.Context, h clienthook.HandlerCall) 
 }
 
 // begin returns a call for each message, and keeps those that have an order.
-func (l *handlerLog) begin(h clienthook.HandlerCall, now time.Duration) (calls []*handlerorder.Call) {
+func (l *handlerLog) begin(h clientinfo.HandlerCall, now time.Duration) (calls []*handlerorder.Call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.calls == nil {

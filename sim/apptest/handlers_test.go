@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 func TestSlowHandlersKeepTheirOrder(t *testing.T) {
@@ -52,14 +52,14 @@ func TestWrongHandlerOrderFailsTheRun(t *testing.T) {
 		Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) {
 			c.CreateTopic("t", 1, "s")
 			play(func(member string, offset uint64) func() {
-				settled := c.observeHandler(c.ctx, clienthook.HandlerCall{Subscription: "t/s", Member: member,
-					Messages: []clienthook.Message{{Offset: offset, Key: "k", KeepsOrder: true}}})
+				settled := c.observeHandler(c.ctx, clientinfo.HandlerCall{Subscription: "t/s", Member: member,
+					Messages: []clientinfo.HandledMessage{{Offset: offset, Key: "k", KeepsOrder: true}}})
 				time.Sleep(time.Second)
 				return func() { settled(0, true) }
 			})
 		})
 	}
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		run(func(begin func(string, uint64) func()) {
 			finish := begin("a", 0)
 			begin("b", 1)()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/pubsub"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 )
 
 // isPubsubName tells projects/P/topics/T and the like from TOPIC/NAME with a topic named projects.

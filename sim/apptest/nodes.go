@@ -12,11 +12,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/pubsub"
-	"github.com/tapedeck/tapedeck/internal/testkit/memdisk"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 	"github.com/tapedeck/tapedeck/sim"
 )
 
@@ -31,7 +30,7 @@ const (
 type node struct {
 	cluster *Cluster
 	name    string
-	disk    *memdisk.Disk
+	disk    *MemoryDisk
 	tls     *tlsnet.Config
 
 	// busy guards the fields below. It is a channel because starts and stops take virtual time.
@@ -46,7 +45,7 @@ func (c *Cluster) newNode() *node {
 	index := len(c.allNodes())
 	name := nodeName(index)
 	n := &node{cluster: c, name: name, busy: make(chan struct{}, 1), tls: c.nodeTLS(name),
-		disk: memdisk.New(c.random(streamDisks + uint64(index)))}
+		disk: NewMemoryDisk(c.random(streamDisks + uint64(index)))}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes = append(c.nodes, n)

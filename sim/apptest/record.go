@@ -18,7 +18,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // recorder writes the history of the requests at all nodes, and loses their responses during a fault.
@@ -31,7 +31,7 @@ type recorder struct {
 
 	mu           sync.Mutex
 	closed       bool
-	calls        *history.Recorder
+	calls        *world.Recorder
 	exchanges    []exchange        // in the order of their responses
 	labels       map[uint64]string // of messages, by the hash of their identity
 	start        time.Time
@@ -67,7 +67,7 @@ func newRecorder(random *rand.Rand) *recorder {
 		groupMembers: map[groupMember]groupSubscription{}, shortestExtension: map[string]time.Duration{},
 		extenders: map[member]bool{}, shared: map[string]model.Subscription{}, copies: map[storedAt]copyOrigin{},
 	}
-	r.calls = history.NewExternal(r.decode)
+	r.calls = world.NewExternalRecorder(r.decode)
 	return r
 }
 

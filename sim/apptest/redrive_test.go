@@ -15,7 +15,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 

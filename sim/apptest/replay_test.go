@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 // saveFaults gives the test a directory of its own with one fault file.
@@ -83,7 +83,7 @@ func TestCrashPoints(t *testing.T) {
 }
 
 func TestFaultFileMustFitTheTest(t *testing.T) {
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		for _, fault := range []string{`"flood" for=1s`, `"node crash" for=1s target=n7`, `"node crash" for=1s`,
 			`"power loss" for=1s after=1s`, `"power loss" for=1s call=2`, `"power loss"`} {
 			t.Run("", func(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -21,7 +20,7 @@ const (
 
 // security holds the credentials of a cluster. Its fields are zero if Options do not ask for them.
 type security struct {
-	authority *certs.Authority
+	authority *tlsnet.Authority
 	roots     *x509.CertPool
 	auth      *live.AuthConfig
 }
@@ -32,9 +31,9 @@ func (c *Cluster) createCredentials() {
 	}
 	s, dir := &c.security, c.t.TempDir()
 	var err error
-	s.authority, err = certs.Open(dir)
+	s.authority, err = tlsnet.OpenAuthority(dir)
 	c.require(err)
-	bundle, err := os.ReadFile(certs.ClientFiles(dir, "").CA)
+	bundle, err := os.ReadFile(tlsnet.ClientFiles(dir, "").CA)
 	c.require(err)
 	s.roots = x509.NewCertPool()
 	s.roots.AppendCertsFromPEM(bundle)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/sim"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun/failing"
+	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 	"github.com/tapedeck/tapedeck/sim/simtest"
 )
 
@@ -73,7 +73,7 @@ func checkSaved(t *testing.T, files map[string]string, exit int, irrelevant stri
 }
 
 func TestFailingScriptIsShrunk(t *testing.T) {
-	files := failing.Run(t, func() {
+	files := testrun.RunFailing(t, func() {
 		c := simtest.Start(t, 1, "nodes=1")
 		c.CreateTopic("orders", "replicas=1")
 		c.CreateTopic("unrelated", "replicas=1")
@@ -85,7 +85,7 @@ func TestFailingScriptIsShrunk(t *testing.T) {
 }
 
 func TestFailingSeedIsShrunk(t *testing.T) {
-	files := failing.Run(t, func() {
+	files := testrun.RunFailing(t, func() {
 		simtest.Seeds(t, 4, 4, func(o *sim.Options) {
 			*o = sim.Plan(sim.Light(2*time.Second), []sim.Strike{{Kind: "pause", Node: "n1", For: time.Second}})
 			o.Liveness = time.Microsecond
@@ -95,7 +95,7 @@ func TestFailingSeedIsShrunk(t *testing.T) {
 }
 
 func TestScenarioFiles(t *testing.T) {
-	failing.Run(t, func() {
+	testrun.RunFailing(t, func() {
 		dir := t.TempDir()
 		for name, text := range map[string]string{
 			"differs.txt": "\ufeffcluster seed=1 topic=t\r\npublish t\r\n----\r\n0@1\r\n",

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // addressRun joins and moves nodes. No node's flags are updated for another node's change.

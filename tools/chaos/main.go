@@ -29,10 +29,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/compacted"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/liveness"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/scheduled"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/soak"
 )
 
 // options are the command line's.
@@ -134,27 +130,27 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"lose-rack":   (*stage).loseRack,
 
 	"compacted": func(s *stage, ctx context.Context) error {
-		return compacted.Run(ctx, s.Stage, s.nodes, s.messages, s.keys)
+		return RunCompacted(ctx, s.Stage, s.nodes, s.messages, s.keys)
 	},
 	"scheduled": func(s *stage, ctx context.Context) error {
-		return scheduled.Run(ctx, s.Stage, s.nodes, s.messages, counter)
+		return RunScheduled(ctx, s.Stage, s.nodes, s.messages, counter)
 	},
 
-	"soak": func(s *stage, ctx context.Context) error { return soak.Run(ctx, s.Stage, s.nodes, s.time) },
+	"soak": func(s *stage, ctx context.Context) error { return RunSoak(ctx, s.Stage, s.nodes, s.time) },
 
 	"cpu-limit": func(s *stage, ctx context.Context) error {
 		c, err := s.NewCluster(s.nodes)
 		if err != nil {
 			return err
 		}
-		return liveness.CPULimit(ctx, s.Stage, c, s.width, s.rate, s.time)
+		return CPULimit(ctx, s.Stage, c, s.width, s.rate, s.time)
 	},
 	"failover": func(s *stage, ctx context.Context) error {
 		c, _, err := s.newClusterOnImages(ctx)
 		if err != nil {
 			return err
 		}
-		return liveness.Failover(ctx, s.Stage, c, s.width, s.losses)
+		return LivenessFailover(ctx, s.Stage, c, s.width, s.losses)
 	},
 
 	"tls":       (*stage).moveToTLS,

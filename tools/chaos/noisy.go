@@ -8,9 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/neighbor"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (
@@ -65,7 +64,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	neighbors, err := neighbor.New(ctx, c, brokers[0], s.Say)
+	neighbors, err := NewNeighbors(ctx, c, brokers[0], s.Say)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/clienthook"
-	"github.com/tapedeck/tapedeck/internal/rpcerror"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/testkit/callhistory"
 	"github.com/tapedeck/tapedeck/net/callnet"
 )
@@ -46,10 +46,10 @@ func newRecorder() *recorder {
 }
 
 // attach records the calls of the client that cfg configures.
-func (r *recorder) attach(cfg *client.Config) { clienthook.WrapTransports(cfg, r.newClient()) }
+func (r *recorder) attach(cfg *client.Config) { clientinfo.WrapTransports(cfg, r.newClient()) }
 
 // newClient returns the wrapper for the transports of one more client.
-func (r *recorder) newClient() clienthook.Wrapper {
+func (r *recorder) newClient() clientinfo.TransportWrapper {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clients++
@@ -158,7 +158,7 @@ func callFailure(err error) *model.Error {
 	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
 		return &model.Error{Code: model.Unavailable, Reason: "NOT_SENT"}
 	}
-	e, isFromNode := rpcerror.FromServer(err)
+	e, isFromNode := errtext.FromServer(err)
 	if !isFromNode {
 		return &model.Error{Code: model.Unknown}
 	}

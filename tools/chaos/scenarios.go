@@ -13,7 +13,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/features"
 )
 
 // smallDisk is the size of the file system that is filled.
@@ -43,9 +42,9 @@ func (s *stage) random(ctx context.Context) error {
 	cfg := loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(s.nodes), consumers: 2,
 		seeker: true, reader: true, restarts: true, queue: s.features}
 	s.configureTiering(c, &cfg)
-	var loads *features.Loads
+	var loads *FeatureLoads
 	if s.features {
-		if loads, err = features.Configure(s.Stage, c); err != nil {
+		if loads, err = ConfigureFeatures(s.Stage, c); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 // backupDelay exceeds the interval at which cursors are saved to the store.

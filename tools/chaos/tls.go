@@ -12,7 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
+	"github.com/tapedeck/tapedeck/net/tlsnet"
 )
 
 // tlsRun follows the procedures in docs/operations/tls.md.
@@ -89,7 +89,7 @@ func (r tlsRun) issue(ctx context.Context, dir string) error {
 }
 
 func (r tlsRun) addAuthority(context.Context) error {
-	if _, err := certs.Open(r.nextDir); err != nil {
+	if _, err := tlsnet.OpenAuthority(r.nextDir); err != nil {
 		return err
 	}
 	return concatenate(r.Security.CAFile(), r.Security.CAFile(), filepath.Join(r.nextDir, "ca.crt"))
@@ -98,7 +98,7 @@ func (r tlsRun) addAuthority(context.Context) error {
 func (r tlsRun) installNext(ctx context.Context) error {
 	err := r.issue(ctx, r.nextDir)
 	for _, n := range r.Nodes {
-		from, to := certs.NodeFiles(r.nextDir, model.NodeID(n.ID)), certs.NodeFiles(r.Security.Dir, model.NodeID(n.ID))
+		from, to := tlsnet.NodeFiles(r.nextDir, model.NodeID(n.ID)), tlsnet.NodeFiles(r.Security.Dir, model.NodeID(n.ID))
 		err = errors.Join(err, concatenate(to.Cert, from.Cert), concatenate(to.Key, from.Key))
 	}
 	return err
@@ -119,7 +119,7 @@ func concatenate(to string, from ...string) error {
 
 func (r tlsRun) checkRefusals(ctx context.Context) (err error) {
 	certificate := func(dir string) string {
-		f := certs.ClientFiles(dir, "load")
+		f := tlsnet.ClientFiles(dir, "load")
 		return fmt.Sprintf(" --tls-ca %s --tls-cert %s --tls-key %s", r.Security.CAFile(), f.Cert, f.Key)
 	}
 	for _, n := range r.Nodes {

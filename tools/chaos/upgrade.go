@@ -14,7 +14,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/tools/chaos/internal/features"
 )
 
 // featuresVersion is the first cluster version that supports all loads of -features.
@@ -70,9 +69,9 @@ func (s *stage) upgrade(ctx context.Context) error {
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue, cfg.seeker = true, true
 	s.configureTiering(c, &cfg)
-	var loads *features.Loads
+	var loads *FeatureLoads
 	if s.features {
-		loads, err = features.Configure(s.Stage, c)
+		loads, err = ConfigureFeatures(s.Stage, c)
 		if err != nil {
 			return err
 		}

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // admissionWindow is how long a rejected node keeps trying to join. It exceeds the 5 s for

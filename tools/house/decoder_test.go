@@ -9,14 +9,14 @@ import (
 
 // nodePackages are the prefixes of the packages that run in a node.
 var nodePackages = []string{
-	"core", "node", "internal/kafka/", "internal/pubsub", "internal/push", "cmd/internal/nodecmd",
+	"core", "node", "core/kafka/", "node/live/pubsub", "core/push", "cmd/internal/nodecmd",
 }
 
 // decoderBypasses maps each name that goes around a node's decoder to the files that may use it.
 var decoderBypasses = map[string][]string{
-	"kafkacodec.Unpack":       {"node/live/internal/decoder/decompress.go"},
-	"zstd.NewReader":          {"node/live/internal/decoder/decompress.go"},
-	"s2.Decode":               {"node/live/internal/decoder/decompress.go"},
+	"kafkacodec.Unpack":       {"node/live/internal/admission/decoder_decompress.go"},
+	"zstd.NewReader":          {"node/live/internal/admission/decoder_decompress.go"},
+	"s2.Decode":               {"node/live/internal/admission/decoder_decompress.go"},
 	"kafkacodec.Decompressor": {"node/live/internal/kafkaapi/publisher.go"}, // a request, with a budget of its own
 	"decoder.New":             {"node/live/internal/admission/control.go"},
 	"decoder.Uncached":        {"node/live/adapter.go"},
@@ -27,7 +27,7 @@ var decoderBypasses = map[string][]string{
 		"node/live/internal/kafkaapi/read.go", "node/live/internal/kafkaapi/share_fetch.go",
 		"node/live/internal/pusher/runner.go"},
 	// It builds all messages of a batch. Package session runs in clients.
-	"View.Messages": {"core/batch/message.go", "core/batch/slice.go", "core/session/track.go", "node/live/adapter.go"},
+	"View.Messages": {"core/batch/message.go", "core/batch/slice.go", "internal/session/track.go", "node/live/adapter.go"},
 }
 
 // usedName returns the last two parts of a selector, or View.Messages for a call that looks like that method.
@@ -59,7 +59,7 @@ func decoderBreaches(t *Tree) (breaches []Breach) {
 			name := usedName(n)
 			if allowed, isBypass := decoderBypasses[name]; isBypass && !slices.Contains(allowed, f.Path) {
 				breaches = append(breaches, Breach{f.Path,
-					name + " reads a batch outside the node's memory limit; see node/live/internal/decoder"})
+					name + " reads a batch outside the node's memory limit; see node/live/internal/admission"})
 			}
 		}
 	}

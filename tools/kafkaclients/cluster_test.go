@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // stepTimeout bounds a step that normally takes seconds, or a download.

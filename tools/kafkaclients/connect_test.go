@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // The shutdown commits the offsets, so it gets more time than the default on a busy machine.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const (

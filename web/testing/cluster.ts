@@ -12,7 +12,7 @@ export const root = resolve(import.meta.dirname, "../..");
 export const exec = promisify(execFile);
 const binary = join(root, "bin/tapedeck");
 
-/** Reserves a port with a UDP socket until this process exits, as internal/ports does. */
+/** Reserves a port with a UDP socket until this process exits, as internal/testkit/ports does. */
 async function reserve(port: number): Promise<boolean> {
   const reservation = createSocket("udp4");
   try {

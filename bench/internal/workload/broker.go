@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 // Broker is a running cluster and its client.
@@ -42,7 +41,7 @@ type Subscription interface {
 }
 
 // Message is a slot of the publish window. It is reused after Done.
-type Message = loadgen.Message
+type Message = bench.LoadMessage
 
 // Request asks a driver for one round. Without a Spec, it deletes the backlogs of earlier rounds.
 type Request struct {

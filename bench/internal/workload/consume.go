@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 // maxSequence bounds the memory that a corrupt payload can claim.
@@ -29,7 +28,7 @@ func (r *receiver) add(s *Spec, payload []byte) (int64, error) {
 	if len(payload) != s.MessageBytes {
 		return 0, fmt.Errorf("received %d bytes, want %d", len(payload), s.MessageBytes)
 	}
-	n := loadgen.Sequence(payload)
+	n := bench.MessageSequence(payload)
 	if n < 0 || n >= maxSequence || s.Filter && !Matches(n) {
 		return 0, fmt.Errorf("received unexpected message %d", n)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/bench"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 const (
@@ -133,7 +132,7 @@ func (f *fleet) offer(ctx context.Context, rate float64, d time.Duration) error 
 	}
 	var over atomic.Bool
 	defer time.AfterFunc(d, func() { over.Store(true) }).Stop()
-	schedule := loadgen.Schedule{Rate: rate, Start: time.Now(), MinPause: minPause}
+	schedule := bench.Schedule{Rate: rate, Start: time.Now(), MinPause: minPause}
 	if err := f.publisher.Run(ctx, schedule, over.Load); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/tapedeck/tapedeck/bench"
-	"github.com/tapedeck/tapedeck/bench/internal/loadgen"
 )
 
 // Matches reports whether the filter selects a message.
@@ -36,7 +35,7 @@ func (l *latencies) start() {
 }
 
 func (l *latencies) record(payload []byte) {
-	age := loadgen.Age(payload)
+	age := bench.MessageAge(payload)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.histogram != nil {
@@ -52,7 +51,7 @@ func (l *latencies) summary() *bench.Latency {
 
 // publisher counts the acknowledgements of a topic's messages.
 type publisher struct {
-	*loadgen.Publisher
+	*bench.Publisher
 	topic   Topic
 	acked   atomic.Int64
 	latency latencies
@@ -62,9 +61,9 @@ type publisher struct {
 func newPublisher(topic Topic, s *Spec, fail func(error)) *publisher {
 	p, keys := &publisher{topic: topic}, [][]byte{nil}
 	if s.OrderedKeys > 0 {
-		keys = loadgen.Keys(s.OrderedKeys)
+		keys = bench.Keys(s.OrderedKeys)
 	} else if s.Partitions > 1 {
-		keys = loadgen.Keys(Keys)
+		keys = bench.Keys(Keys)
 	}
 	var payload func() []byte
 	if s.JSON {
@@ -75,7 +74,7 @@ func newPublisher(topic Topic, s *Spec, fail func(error)) *publisher {
 		// Topics and producers take turns, so keys in turn would give each producer the same few keys.
 		key = func(int64) []byte { return keys[rand.IntN(len(keys))] }
 	}
-	p.Publisher = loadgen.New(loadgen.Config{
+	p.Publisher = bench.NewPublisher(bench.LoadConfig{
 		Window: s.Window, MessageBytes: s.MessageBytes, Stamp: true, Publish: topic.Publish,
 		Key: key, Payload: payload,
 		Result: func(m *Message, err error) {
@@ -164,7 +163,7 @@ func (r *Runner) publish(ctx context.Context, req *Request, result *bench.Result
 func (r *Runner) measure(ctx context.Context, req *Request, p *publisher, c *consumers) (_ bench.Figures, err error) {
 	var stop atomic.Bool
 	done := make(chan error, 1)
-	schedule := loadgen.Schedule{Rate: req.Spec.Rate, Start: time.Now(), MinPause: minPause}
+	schedule := bench.Schedule{Rate: req.Spec.Rate, Start: time.Now(), MinPause: minPause}
 	go func() { done <- p.Run(ctx, schedule, stop.Load) }()
 	defer func() {
 		stop.Store(true)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -105,7 +105,7 @@ func size[V uint32 | uint64](least, most V) codec[V] {
 			// The API accepts larger numbers than ParseSize, and a dump must be readable.
 			n, err := strconv.ParseUint(text, 10, 64)
 			if err != nil {
-				n, err = input.ParseSize(text)
+				n, err = cli.ParseSize(text)
 			}
 			if err != nil {
 				return 0, err
@@ -184,15 +184,15 @@ func duration(allowsZero, allowsForever bool) codec[time.Duration] {
 
 // The API accepts longer durations than the flags do. Those are written in Go's notation.
 func formatDuration(d time.Duration) string {
-	if d > input.MaxDuration {
+	if d > cli.MaxDuration {
 		return d.String()
 	}
-	return input.FormatDuration(d)
+	return cli.FormatDuration(d)
 }
 
 func parseDuration(text string) (time.Duration, error) {
-	if d, err := time.ParseDuration(text); err == nil && d > input.MaxDuration {
+	if d, err := time.ParseDuration(text); err == nil && d > cli.MaxDuration {
 		return d, nil
 	}
-	return input.ParseDuration(text)
+	return cli.ParseDuration(text)
 }

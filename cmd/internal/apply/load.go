@@ -9,8 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/yamlfile"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/auth"
 )
 
@@ -108,7 +107,7 @@ func (l *loader) visitDirectory(path string, info os.FileInfo) error {
 }
 
 func (l *loader) read(name string, r io.Reader) {
-	text, err := input.ReadAll(r)
+	text, err := cli.ReadText(r)
 	if err != nil {
 		l.found.addf(source{file: name}, "%v", err)
 		return
@@ -117,7 +116,7 @@ func (l *loader) read(name string, r io.Reader) {
 	isBlank := true
 	for _, document := range p.documents() {
 		for _, e := range p.entries(document) {
-			if yamlfile.IsExtension(e.key) {
+			if IsYAMLExtension(e.key) {
 				continue
 			}
 			isBlank = false

@@ -10,7 +10,6 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/tapedeck/tapedeck/cmd/internal/yamlfile"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -32,7 +31,7 @@ func (p *parser) failf(line int, format string, args ...any) {
 
 // documents returns the root of each document that is not empty.
 func (p *parser) documents() []*yaml.Node {
-	roots, err := yamlfile.Documents(p.text)
+	roots, err := YAMLDocuments(p.text)
 	if err != nil {
 		p.syntaxError(err)
 	}
@@ -40,7 +39,7 @@ func (p *parser) documents() []*yaml.Node {
 }
 
 func (p *parser) syntaxError(err error) {
-	for _, m := range yamlfile.Mistakes(p.text, err) {
+	for _, m := range YAMLMistakes(p.text, err) {
 		p.failf(m.Line, "%s", m.Text)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
 

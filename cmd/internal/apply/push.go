@@ -13,9 +13,9 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/pushsecret"
+	"github.com/tapedeck/tapedeck/internal/egress"
 )
 
 var pushFormat = choice(map[string]model.PushFormat{
@@ -80,7 +80,7 @@ func readCredential(dir, path string) (string, error) {
 		return "", fmt.Errorf("cannot open the file: %w; a relative name starts at %s", errors.Unwrap(err), dir)
 	}
 	defer func() { _ = file.Close() }()
-	content, err := input.ReadAll(file)
+	content, err := cli.ReadText(file)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
@@ -131,7 +131,7 @@ func (s *subscription) secretDifference(have *subscription) *Difference {
 		return &Difference{field, signedText(have.signed), signedText(s.signed)}
 	case s.signed && have.Push.Restored:
 		return &Difference{field, "not restored", "this secret"}
-	case s.signed && !bytes.Equal(pushsecret.Digest(have.id, s.Push.Secret), have.secretDigest):
+	case s.signed && !bytes.Equal(egress.SecretDigest(have.id, s.Push.Secret), have.secretDigest):
 		return &Difference{field, "another secret", "this secret"}
 	}
 	return nil

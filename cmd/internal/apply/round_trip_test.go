@@ -19,7 +19,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/pushsecret"
+	"github.com/tapedeck/tapedeck/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -181,7 +181,7 @@ func (u user) definitions() (all []proto.Message) {
 	for _, s := range allSubscriptions {
 		// The digest depends on the ID, so it is replaced by the secret that it stands for.
 		for _, drawn := range drawnSecrets {
-			digest := pushsecret.Digest(model.SubscriptionID(s.GetSubscriptionId()), model.PushSecret(drawn))
+			digest := egress.SecretDigest(model.SubscriptionID(s.GetSubscriptionId()), model.PushSecret(drawn))
 			if digest != nil && bytes.Equal(digest, s.GetPush().GetSigningSecretDigest()) {
 				s.Push.SigningSecretDigest = []byte(drawn)
 			}

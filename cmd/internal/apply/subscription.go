@@ -12,7 +12,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -161,8 +161,8 @@ func parseStart(text string) (model.Start, error) {
 		return model.Start{Kind: model.StartLatest}, nil
 	}
 	// A file must mean the same in every run, so the time may depend neither on the clock nor on the local zone.
-	at, ok := input.ParseTime(text, time.Unix(0, 0).UTC())
-	elsewhere, _ := input.ParseTime(text, time.Unix(1, 0).In(time.FixedZone("", 3600)))
+	at, ok := cli.ParseTime(text, time.Unix(0, 0).UTC())
+	elsewhere, _ := cli.ParseTime(text, time.Unix(1, 0).In(time.FixedZone("", 3600)))
 	if !ok || !at.Equal(elsewhere) {
 		return model.Start{}, fmt.Errorf("%q is not earliest, latest or a time with a zone, such as 2026-01-31T12:00:00Z",
 			text)

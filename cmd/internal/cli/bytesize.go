@@ -3,8 +3,6 @@ package cli
 import (
 	"fmt"
 	"regexp"
-
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 // ByteSize is a flag such as 256MiB, 1GB or 4096.
@@ -12,7 +10,7 @@ type ByteSize uint64
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (b *ByteSize) UnmarshalText(text []byte) error {
-	n, err := input.ParseSize(string(text))
+	n, err := ParseSize(string(text))
 	*b = ByteSize(n)
 	return err
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/apply"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
@@ -88,7 +87,7 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 	}
 
 	var made atomic.Int64
-	stop := progress.Show(p.std.Err, func() string { return fmt.Sprintf("%d of %s made", made.Load(), changes) })
+	stop := cli.ShowProgress(p.std.Err, func() string { return fmt.Sprintf("%d of %s made", made.Load(), changes) })
 	err = plan.Execute(ctx, cl, func(change *apply.Change, warnings []string) {
 		made.Add(1)
 		for _, w := range warnings {

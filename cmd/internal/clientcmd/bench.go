@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 type benchCommands struct {
@@ -91,7 +90,7 @@ func (f *benchFlags) with(ctx context.Context, std *cli.Stdio, do func(*client.C
 		}
 		defer stop()
 	}
-	defer progress.Label(std.Err, "running the benchmark")()
+	defer cli.ProgressLabel(std.Err, "running the benchmark")()
 	r, err := do(c, l, meter)
 	if r != nil && len(r.Rounds) > 0 {
 		if r.Name = f.Name; r.Name == "" {
@@ -187,7 +186,7 @@ func nodeCommand(std *cli.Stdio, command string) func(context.Context, string) e
 	return func(ctx context.Context, node string) error {
 		cmd := exec.CommandContext(ctx, "sh", "-c", command)
 		cmd.Env = append(os.Environ(), "NODE="+node)
-		cmd.Stdout, cmd.Stderr = progress.Unwrap(std.Err), progress.Unwrap(std.Err)
+		cmd.Stdout, cmd.Stderr = cli.UnwrapStream(std.Err), cli.UnwrapStream(std.Err)
 		return cmd.Run()
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -61,8 +60,8 @@ func cleanupSettings(c model.Cleanup) []setting {
 	return []setting{
 		{"cleanup", c.Policy.String()},
 		{"tombstone-retention", exactDuration(durationpb.New(c.Tombstones()))},
-		{"min-compaction-lag", orNone(c.MinLag, input.FormatDuration)},
-		{"max-compaction-lag", orNone(c.MaxLag, input.FormatDuration)},
+		{"min-compaction-lag", orNone(c.MinLag, cli.FormatDuration)},
+		{"max-compaction-lag", orNone(c.MaxLag, cli.FormatDuration)},
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -144,7 +143,7 @@ func TestHints(t *testing.T) {
 			t.Errorf("%v: hint %q, want %q", &c.err, got, c.want)
 		}
 	}
-	parser := kong.Must(new(Commands), append(input.Mappers(), kong.PostBuild(cli.ExpandHelp))...)
+	parser := kong.Must(new(Commands), append(cli.Mappers(), kong.PostBuild(cli.ExpandHelp))...)
 	// Whatever a hint tells to type can be typed.
 	for _, hint := range []string{
 		missingHint(`topic "x"`), missingHint(`subscription "x"`), missingHint(`node "x"`),

@@ -15,8 +15,8 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/internal/errtext"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // Attributes by which a dead letter says where it came from.

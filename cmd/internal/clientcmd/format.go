@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 // formatFlag selects how commands print messages.
@@ -34,7 +33,7 @@ func (f *formatFlag) AfterApply(ctx *kong.Context) error {
 // messageWriter returns a function that prints one message. If the messages do not appear on
 // the terminal, their count is shown there until stop is called.
 func (f *formatFlag) messageWriter(std *cli.Stdio) (write func(*client.Message) error, stop func()) {
-	p, terminal := newPrinter(std, f.Format == "jsonl"), progress.IsTerminal(std.Out)
+	p, terminal := newPrinter(std, f.Format == "jsonl"), cli.IsTerminal(std.Out)
 	var written atomic.Uint64
 	write = func(m *client.Message) (err error) {
 		written.Add(1)
@@ -53,5 +52,5 @@ func (f *formatFlag) messageWriter(std *cli.Stdio) (write func(*client.Message) 
 	if terminal {
 		return write, func() {}
 	}
-	return write, progress.Show(std.Err, func() string { return cli.Count(written.Load(), "message") + " read" })
+	return write, cli.ShowProgress(std.Err, func() string { return cli.Count(written.Load(), "message") + " read" })
 }

@@ -9,14 +9,9 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 )
 
-func TestAnOlderNodeIsNotCalledUnreachable(t *testing.T) {
-	for code, isUnreachable := range map[connect.Code]bool{
-		connect.CodeUnavailable:   true,
-		connect.CodeUnimplemented: false,
-	} {
-		err := new(Flags).explain(&client.Error{Code: code, Reason: client.ReasonNotSent, Message: "failed"})
-		if strings.Contains(err.Error(), "cannot reach") != isUnreachable {
-			t.Errorf("%v: %v", code, err)
-		}
+func TestARequestThatWasNotSentNamesTheServer(t *testing.T) {
+	notSent := &client.Error{Code: connect.CodeUnavailable, Reason: client.ReasonNotSent, Message: "failed"}
+	if err := new(Flags).explain(notSent); !strings.Contains(err.Error(), "cannot reach") {
+		t.Error(err)
 	}
 }

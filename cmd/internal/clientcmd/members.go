@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -76,7 +75,7 @@ func (f *waitFlags) until(ctx context.Context, std *cli.Stdio, cl clusterViewer,
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	var changing atomic.Uint64
-	defer progress.Show(std.Err, func() string {
+	defer cli.ShowProgress(std.Err, func() string {
 		if n := changing.Load(); n > 0 {
 			return fmt.Sprintf("%s: replicas of %s are changing", what, cli.Count(n, "group"))
 		}

@@ -19,7 +19,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
@@ -128,7 +127,7 @@ func ago(d *durationpb.Duration) string {
 	const day = 24 * time.Hour
 	v := d.AsDuration()
 	switch {
-	case v > input.MaxDuration:
+	case v > cli.MaxDuration:
 		return exactDuration(d)
 	case v >= day:
 		v = v.Round(time.Hour)
@@ -137,7 +136,7 @@ func ago(d *durationpb.Duration) string {
 	default:
 		v = v.Round(time.Millisecond)
 	}
-	return input.FormatDuration(v)
+	return cli.FormatDuration(v)
 }
 
 func moment(t *timestamppb.Timestamp) string {

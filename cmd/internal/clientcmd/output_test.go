@@ -11,7 +11,6 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -24,7 +23,7 @@ func TestDurationsAreWrittenAsFlagsTakeThem(t *testing.T) {
 		if got := ago(durationpb.New(d)); got != text {
 			t.Errorf("%v is written as %s", d, got)
 		}
-		if back, err := input.ParseDuration(text); err != nil || back != d {
+		if back, err := cli.ParseDuration(text); err != nil || back != d {
 			t.Errorf("%s is read as %v, %v", text, back, err)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -66,8 +65,8 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			return err
 		}
 		t := &tally{p: p, window: newReadAhead(delivery / 4)}
-		if c.File != "" && c.File != "-" || !progress.IsTerminal(std.In) {
-			defer progress.Show(std.Err, func() string { return cli.Count(t.stored(), "message") + " published" })()
+		if c.File != "" && c.File != "-" || !cli.IsTerminal(std.In) {
+			defer cli.ShowProgress(std.Err, func() string { return cli.Count(t.stored(), "message") + " published" })()
 		}
 		err = cli.Interruptible(ctx, func() error { return c.publishLines(ctx, std.In, producer, t) })
 		// What was read is stored, even if no more is to be. What cannot be stored says why

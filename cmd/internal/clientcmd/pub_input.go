@@ -18,7 +18,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -96,7 +95,7 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 		})
 	}
 	err := c.readLines(in, emit)
-	if errors.Is(err, input.ErrEncoding) {
+	if errors.Is(err, cli.ErrEncoding) {
 		return fmt.Errorf("%w (--format raw and --format binary publish bytes unchanged)", err)
 	}
 	return err
@@ -170,7 +169,7 @@ func (c *pubCmd) eachLine(in io.Reader, limit int, split bufio.SplitFunc, do fun
 // eachTextLine is eachLine for text. Any line can start with a byte order mark, because
 // files are often concatenated.
 func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(line []byte) error) error {
-	in, err := input.Text(in)
+	in, err := cli.DecodeText(in)
 	if err != nil {
 		return err
 	}
@@ -178,14 +177,14 @@ func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(line []byte) erro
 	split := func(data []byte, atEOF bool) (int, []byte, error) {
 		if first && (atEOF || len(data) >= limit) && !bytes.ContainsRune(data, '\n') &&
 			bytes.ContainsRune(bytes.TrimRight(data, "\r"), '\r') {
-			return 0, nil, fmt.Errorf(`%w: its lines end in CR only; convert it with tr '\r' '\n'`, input.ErrEncoding)
+			return 0, nil, fmt.Errorf(`%w: its lines end in CR only; convert it with tr '\r' '\n'`, cli.ErrEncoding)
 		}
 		advance, line, err := splitLines(data, atEOF)
 		first = first && advance == 0
 		return advance, line, err
 	}
 	return c.eachLine(in, limit, split, func(line []byte) error {
-		return do(bytes.TrimRight(bytes.TrimPrefix(line, []byte(input.BOM)), "\r"))
+		return do(bytes.TrimRight(bytes.TrimPrefix(line, []byte(cli.BOM)), "\r"))
 	})
 }
 
@@ -253,8 +252,8 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 
 // parseEventTime accepts only times that do not depend on the local clock or zone.
 func parseEventTime(text string) (time.Time, error) {
-	t, ok := input.ParseTime(text, time.Time{})
-	elsewhere, _ := input.ParseTime(text, time.Unix(0, 0).In(time.FixedZone("", 1)))
+	t, ok := cli.ParseTime(text, time.Time{})
+	elsewhere, _ := cli.ParseTime(text, time.Unix(0, 0).In(time.FixedZone("", 1)))
 	switch {
 	case !ok || !t.Equal(elsewhere):
 		return t, fmt.Errorf("invalid eventTime %q; use a time with a zone, such as 2026-12-24T10:00:00Z", text)

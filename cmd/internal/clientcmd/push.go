@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
+	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
 // pushFlags are the push settings of create and update. A nil flag was not given.
@@ -61,7 +61,7 @@ func readPushSecret(path string) (string, error) {
 		return "", err
 	}
 	defer func() { _ = file.Close() }()
-	text, err := input.Text(file)
+	text, err := cli.DecodeText(file)
 	if err != nil {
 		return "", err
 	}

@@ -12,7 +12,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 type clusterRebalanceCmd struct {
@@ -97,7 +96,7 @@ func (c *clusterRebalanceCmd) wait(ctx context.Context, std *cli.Stdio, cl *clie
 	defer cancel()
 	var shown atomic.Pointer[tapedeckv1.GetRebalanceResponse]
 	shown.Store(plan)
-	defer progress.Show(std.Err, func() string { return planSummary(shown.Load()) })()
+	defer cli.ShowProgress(std.Err, func() string { return planSummary(shown.Load()) })()
 	// A plan relies on the nodes' reports, which lag behind the last move, so it is confirmed once.
 	for idle := 0; idle < 2; {
 		select {

@@ -10,7 +10,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 type clusterRecoverCmd struct {
@@ -71,7 +70,7 @@ func listLosses(ctx context.Context, cl *client.Client, p *printer) error {
 func (c *clusterRecoverCmd) recover(ctx context.Context, cl *client.Client, p *printer) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Within)
 	defer cancel()
-	stopProgress := progress.Label(p.std.Err, "comparing the survivors and the backup")
+	stopProgress := cli.ProgressLabel(p.std.Err, "comparing the survivors and the backup")
 	status, err := cl.RecoverCluster(ctx,
 		&tapedeckv1.RecoverClusterRequest{LostNodes: c.Lost, Confirm: c.Yes, WithoutObjectStore: c.WithoutObjectStore})
 	stopProgress()
@@ -96,7 +95,7 @@ func isPendingLoss(l *tapedeckv1.Loss) bool { return l.GetPending() }
 // wait updates the status until every recovered group has a leader.
 func (c *clusterRecoverCmd) wait(ctx context.Context, std *cli.Stdio, cl *client.Client,
 	status *tapedeckv1.RecoverClusterResponse) error {
-	defer progress.Label(std.Err, "recovering")()
+	defer cli.ProgressLabel(std.Err, "recovering")()
 	for slices.ContainsFunc(status.GetRecorded(), isPendingLoss) {
 		select {
 		case <-time.After(watchEvery):

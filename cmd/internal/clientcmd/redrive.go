@@ -13,7 +13,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 )
 
 type dlqRedriveCmd struct {
@@ -45,7 +44,7 @@ func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	if c.DryRun {
 		return previewRedrive(ctx, cl, p, r, report)
 	}
-	stop := progress.Show(p.std.Err, func() string { return cli.Count(report.sent.Load(), "message") + " republished" })
+	stop := cli.ShowProgress(p.std.Err, func() string { return cli.Count(report.sent.Load(), "message") + " republished" })
 	err = c.resume(ctx, cl, r, report)
 	stop()
 	warn(p.std, report.warnings)

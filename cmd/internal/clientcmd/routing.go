@@ -65,7 +65,7 @@ func (v nodeViews) GetCluster(ctx context.Context) (*tapedeckv1.GetClusterRespon
 	return nil, errors.New("no node responded")
 }
 
-// relayedView returns a function that asks through --server. If that node cannot relay, it connects directly.
+// relayedView returns a function that asks through --server. If that node cannot be reached, it connects directly.
 // A relay includes a TLS handshake between the nodes, which can take seconds on a slow machine.
 func relayedView(timeout time.Duration) viewFunc {
 	return func(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,

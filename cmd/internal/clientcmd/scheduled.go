@@ -13,8 +13,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -33,7 +31,7 @@ func (c *pubCmd) dueTime(std *cli.Stdio) (client.ScheduledMessage, error) {
 	}
 	if c.Delay != nil {
 		m.Delay = *c.Delay
-	} else if _, err := input.ParseDuration(strings.TrimPrefix(c.At, "+")); err == nil {
+	} else if _, err := cli.ParseDuration(strings.TrimPrefix(c.At, "+")); err == nil {
 		return m, fmt.Errorf("--at: %q is a duration; use --delay", c.At)
 	} else if at, ok := parseTime(std, c.At); ok {
 		m.At = at.AsTime()
@@ -46,7 +44,7 @@ func (c *pubCmd) dueTime(std *cli.Stdio) (client.ScheduledMessage, error) {
 	if m.Delay < 0 {
 		return m, errors.New("--delay is negative")
 	} else if max(m.Delay, time.Until(m.At)) > model.MaxScheduleAhead {
-		return m, fmt.Errorf("the messages must be due within %s from now", input.FormatDuration(model.MaxScheduleAhead))
+		return m, fmt.Errorf("the messages must be due within %s from now", cli.FormatDuration(model.MaxScheduleAhead))
 	}
 	return m, nil
 }
@@ -63,8 +61,8 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 	}
 	c.maxBytes = max(int(t.GetMaxMessageBytes()), model.MaxMessageBytes)
 	var count atomic.Uint64
-	if c.File != "" && c.File != "-" || !progress.IsTerminal(p.std.In) {
-		defer progress.Show(p.std.Err, func() string { return cli.Count(count.Load(), "message") + " scheduled" })()
+	if c.File != "" && c.File != "-" || !cli.IsTerminal(p.std.In) {
+		defer cli.ShowProgress(p.std.Err, func() string { return cli.Count(count.Load(), "message") + " scheduled" })()
 	}
 	reading, stop := context.WithCancel(ctx)
 	defer stop()

@@ -18,7 +18,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 )
 
 // timeOfDay matches a PARTITION:OFFSET target that may have been meant as a time.
@@ -37,18 +36,18 @@ func namesTime(topic, target string) bool {
 	if at, err := parsePosition(target); err == nil && at.topic == topic {
 		return false
 	}
-	_, isTime := input.ParseTime(target, time.Now())
+	_, isTime := cli.ParseTime(target, time.Now())
 	return isTime
 }
 
 // parseTime parses a time and prints how it was interpreted.
 func parseTime(std *cli.Stdio, text string) (*timestamppb.Timestamp, bool) {
 	now := time.Now()
-	at, ok := input.ParseTime(text, now)
+	at, ok := cli.ParseTime(text, now)
 	if ok {
-		std.Notef("time: %s", input.FormatTime(at))
+		std.Notef("time: %s", cli.FormatTime(at))
 	}
-	if warning := input.ZoneWarning(text, now, os.Getenv("TZ")); warning != "" {
+	if warning := cli.ZoneWarning(text, now, os.Getenv("TZ")); warning != "" {
 		std.Notef("warning: %s", warning)
 	}
 	return timestamppb.New(at), ok

@@ -12,7 +12,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/internal/tail"
+	"github.com/tapedeck/tapedeck/core/tail"
 )
 
 type tailCmd struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 )
 
 type tokenCommands struct {

@@ -16,7 +16,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/input"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -134,7 +133,7 @@ func subscriptionSettings(ctx context.Context, cl *client.Client, ref string) ([
 		{"max-backoff", exactDuration(s.GetMaxBackoff())},
 		{"member-limit", memberLimit},
 		{"limit", orNone(int(s.GetMaxInFlight()), strconv.Itoa)},
-		{"expire", orNone(s.GetExpireWhenUnusedIn().AsDuration(), input.FormatDuration)},
+		{"expire", orNone(s.GetExpireWhenUnusedIn().AsDuration(), cli.FormatDuration)},
 		{"circuit-breaker", onOrOff(s.GetCircuitBreaker())},
 		{"stuck-after", stuckAfterText(s.GetStuckAfter())},
 		{"max-backlog-wait", cmp.Or(backlogWaitText(s.GetMaxBacklogWait()), "none")},
@@ -153,14 +152,14 @@ func orNone[T comparable](v T, format func(T) string) string {
 // exactDuration formats a setting. Anything longer than a flag accepts is
 // model.RetentionForever, or the part of it that remains for a message.
 func exactDuration(d *durationpb.Duration) string {
-	if d.AsDuration() > input.MaxDuration {
+	if d.AsDuration() > cli.MaxDuration {
 		return "forever"
 	}
-	return input.FormatDuration(d.AsDuration())
+	return cli.FormatDuration(d.AsDuration())
 }
 
 func exactSize(n uint64) string {
-	if parsed, err := input.ParseSize(cli.Size(n)); err == nil && parsed == n {
+	if parsed, err := cli.ParseSize(cli.Size(n)); err == nil && parsed == n {
 		return cli.Size(n)
 	}
 	return fmt.Sprintf("%s (%d bytes)", cli.Size(n), n)

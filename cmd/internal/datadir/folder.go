@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/cmd/internal/progress"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/disk/journal"
@@ -223,7 +222,7 @@ func (c *VerifyCmd) Run(_ context.Context, std *cli.Stdio) error {
 		return err
 	}
 	defer fs.Close()
-	defer progress.Label(std.Err, "verifying "+c.Data)()
+	defer cli.ProgressLabel(std.Err, "verifying "+c.Data)()
 	r, err := node.Verify(fs, journal.New(filepath.Join(c.Data, "journal")))
 	if err != nil {
 		return fmt.Errorf("check %s: %w", c.Data, err)

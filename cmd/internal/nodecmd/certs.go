@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 // CertsCommands are the subcommands of certs.
@@ -59,16 +58,16 @@ func (c *certsCreateCmd) plan() (nodes []nodeHosts, err error) {
 	}
 	var targets []tlsnet.Files
 	for _, n := range nodes {
-		if err := certs.ValidateNode(n.id, n.hosts); err != nil {
+		if err := tlsnet.ValidateNode(n.id, n.hosts); err != nil {
 			return nil, fmt.Errorf("--node: %w", err)
 		}
-		targets = append(targets, certs.NodeFiles(c.Dir, n.id))
+		targets = append(targets, tlsnet.NodeFiles(c.Dir, n.id))
 	}
 	for _, name := range c.Client {
-		if err := certs.ValidateClient(name); err != nil {
+		if err := tlsnet.ValidateClient(name); err != nil {
 			return nil, fmt.Errorf("--client: %w", err)
 		}
-		targets = append(targets, certs.ClientFiles(c.Dir, name))
+		targets = append(targets, tlsnet.ClientFiles(c.Dir, name))
 	}
 	if len(targets) == 0 {
 		return nil, errors.New("name at least one --node or --client, such as: --node n1=10.0.0.1 --client alice")
@@ -97,9 +96,9 @@ func (c *certsCreateCmd) Run(std *cli.Stdio) error {
 	if err != nil {
 		return err
 	}
-	bundle := certs.NodeFiles(c.Dir, "").CA
+	bundle := tlsnet.NodeFiles(c.Dir, "").CA
 	existed := pathExists(bundle)
-	authority, err := certs.Open(c.Dir)
+	authority, err := tlsnet.OpenAuthority(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -115,7 +114,7 @@ func (c *certsCreateCmd) Run(std *cli.Stdio) error {
 	}
 	for _, n := range nodes {
 		f, err := authority.IssueNode(n.id, n.hosts, c.ValidFor)
-		if err := report(fmt.Sprintf("node %s at %s", n.id, strings.Join(certs.Hosts(f.Cert), " ")), f, err); err != nil {
+		if err := report(fmt.Sprintf("node %s at %s", n.id, strings.Join(tlsnet.CertificateHosts(f.Cert), " ")), f, err); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/disk/objectstore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/filestore"
 	"github.com/tapedeck/tapedeck/disk/objectstore/s3store"
-	"github.com/tapedeck/tapedeck/internal/storecheck"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -47,7 +46,7 @@ func (f *storageFlags) checkStorage(log *slog.Logger) error {
 	result := make(chan error, 1)
 	go func() { // a slow check goes on, so that it deletes its objects
 		defer func() { _ = store.Close() }()
-		result <- storecheck.Run(store, log)
+		result <- CheckStore(store, log)
 	}()
 	timeout := cmp.Or(f.checkTimeout, storeCheckTimeout)
 	select {
@@ -72,7 +71,7 @@ func (f *storageFlags) startNode(cfg live.Config, dir, engine string) (_ *LocalN
 			return nil, fmt.Errorf("--object-store: %w", err)
 		}
 		if f.unchecked {
-			cfg.ObjectStore = storecheck.Guard(cfg.ObjectStore, cfg.Log)
+			cfg.ObjectStore = StoreGuard(cfg.ObjectStore, cfg.Log)
 		}
 	}
 	return StartNode(cfg, dir, engine)

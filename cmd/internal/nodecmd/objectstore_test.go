@@ -9,8 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 func storeFlags(t *testing.T, handler http.Handler, options string) *storageFlags {
@@ -23,19 +22,19 @@ func storeFlags(t *testing.T, handler http.Handler, options string) *storageFlag
 
 func TestTheStartupCheckCoversARestore(t *testing.T) {
 	for _, c := range []struct {
-		bucket                    *s3mock.Bucket
+		bucket                    *s3test.MockBucket
 		options, refusal, warning string
 	}{
-		{bucket: &s3mock.Bucket{}},
-		{bucket: &s3mock.Bucket{NoConditions: true}},
-		{bucket: &s3mock.Bucket{Unordered: true}, refusal: "byte order"},
-		{bucket: &s3mock.Bucket{ExactStartAfter: true}, refusal: "start-after"},
-		{bucket: &s3mock.Bucket{NoRanges: true}, refusal: "range"},
-		{bucket: &s3mock.Bucket{V1Only: true}, refusal: "list=v1"},
-		{bucket: &s3mock.Bucket{V1Only: true}, options: "&list=v1"},
-		{bucket: &s3mock.Bucket{NoEncryption: true}, options: "&sse=s3", refusal: "encrypt"},
-		{bucket: &s3mock.Bucket{Versioned: true}, warning: "frees no space"},
-		{bucket: &s3mock.Bucket{Versioned: true}, options: "&versions=delete"},
+		{bucket: &s3test.MockBucket{}},
+		{bucket: &s3test.MockBucket{NoConditions: true}},
+		{bucket: &s3test.MockBucket{Unordered: true}, refusal: "byte order"},
+		{bucket: &s3test.MockBucket{ExactStartAfter: true}, refusal: "start-after"},
+		{bucket: &s3test.MockBucket{NoRanges: true}, refusal: "range"},
+		{bucket: &s3test.MockBucket{V1Only: true}, refusal: "list=v1"},
+		{bucket: &s3test.MockBucket{V1Only: true}, options: "&list=v1"},
+		{bucket: &s3test.MockBucket{NoEncryption: true}, options: "&sse=s3", refusal: "encrypt"},
+		{bucket: &s3test.MockBucket{Versioned: true}, warning: "frees no space"},
+		{bucket: &s3test.MockBucket{Versioned: true}, options: "&versions=delete"},
 	} {
 		var log strings.Builder
 		flags := storeFlags(t, c.bucket, c.options)

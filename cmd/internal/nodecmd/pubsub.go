@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/pubsub"
 	"github.com/tapedeck/tapedeck/node/live"
+	"github.com/tapedeck/tapedeck/node/live/pubsub"
 )
 
 // pubsubFlags configure the Google Pub/Sub API of serve and dev.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // AttributePlacedBy is "publisher" in the dead letter of a message whose publisher chose another partition than the

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 func TestReturnPartition(t *testing.T) {

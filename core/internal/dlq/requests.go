@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -26,9 +25,9 @@ func Dismiss(h RequestHost, c *call.DismissDeadLetters) {
 		return
 	}
 	h.WithFreshCatalog(func(catalog call.Catalog) {
-		t, err := resolve.Topic(catalog, c.Topic, 0)
+		t, err := model.ResolveTopic(catalog, c.Topic, 0)
 		if err == nil {
-			err = resolve.CheckPartition(t, "partition", c.Partition)
+			err = model.CheckPartition(t, "partition", c.Partition)
 		}
 		if err != nil {
 			h.Reply(nil, err)

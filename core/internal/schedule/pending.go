@@ -2,10 +2,10 @@ package schedule
 
 import (
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 // This file limits a topic's pending messages. Their number is replicated state, but their sizes are not:

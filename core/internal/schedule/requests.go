@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/internal/resolve"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -44,7 +43,7 @@ func findStaging(h RequestHost, topic string, then func(*model.Topic)) {
 		}
 		// Another node may have just created it.
 		h.WithFreshCatalog(func(catalog call.Catalog) {
-			if _, err := resolve.Topic(catalog, topic, 0); err != nil {
+			if _, err := model.ResolveTopic(catalog, topic, 0); err != nil {
 				h.Reply(nil, err)
 				return
 			}

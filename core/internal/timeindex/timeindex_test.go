@@ -16,8 +16,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/work"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // fakeLog is a partition and the host of its lookups. A read returns one batch, and each call takes a millisecond.

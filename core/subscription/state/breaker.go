@@ -3,10 +3,10 @@ package state
 import (
 	"fmt"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // This file is the replicated part of the circuit breaker. Apply decides which failures use an attempt, because

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // This file is the read access to the state. A result is valid until the next entry is applied, and a slice must not be

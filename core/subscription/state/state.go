@@ -7,12 +7,12 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/breaker"
 )
 
 // State is what the group replicates. Subscriptions are keyed by id: one

@@ -10,8 +10,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/disk/objectstore"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 func openMock(t *testing.T, handler http.Handler, options string) *Store {
@@ -42,13 +41,13 @@ func TestErrorCodesAreReported(t *testing.T) {
 		"SSLRequired": false, "cap_exceeded": false, "NotImplemented": true, "SecondLevelDomainForbidden": true,
 		"InvalidObjectState": true, "InvalidArgument": true, "RequestTimeTooSkewed": false,
 	} {
-		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) { s3mock.Fail(w, http.StatusBadRequest, code) }))
+		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) { s3test.MockFail(w, http.StatusBadRequest, code) }))
 		if err == nil || !strings.Contains(err.Error(), code) || errors.Is(err, objectstore.ErrConfig) != permanent {
 			t.Errorf("%s: %v", code, err)
 		}
 	}
 	for _, secret := range []string{s3test.AccessKey, s3test.SecretKey} {
-		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) { s3mock.Fail(w, http.StatusBadRequest, secret) }))
+		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) { s3test.MockFail(w, http.StatusBadRequest, secret) }))
 		if err == nil || strings.Contains(err.Error(), secret) {
 			t.Errorf("a credential as the code: %v", err)
 		}
@@ -56,16 +55,16 @@ func TestErrorCodesAreReported(t *testing.T) {
 }
 
 func TestPutWithoutConditions(t *testing.T) {
-	s := openMock(t, &s3mock.Bucket{NoConditions: true}, "")
+	s := openMock(t, &s3test.MockBucket{NoConditions: true}, "")
 	put(t, s, "key", "key")
 	expect(t, get(s), nil, "")
 }
 
 func TestPutWithoutConditionsAndStatus400(t *testing.T) {
-	bucket := new(s3mock.Bucket)
+	bucket := new(s3test.MockBucket)
 	s := mock(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("If-None-Match") != "" {
-			s3mock.Fail(w, http.StatusBadRequest, "NotImplemented")
+			s3test.MockFail(w, http.StatusBadRequest, "NotImplemented")
 			return
 		}
 		bucket.ServeHTTP(w, r)
@@ -78,11 +77,11 @@ func TestPutWithoutConditionsAndStatus400(t *testing.T) {
 func TestALimitOnTheWritesOfAKeyIsNoOutage(t *testing.T) {
 	for code, status := range map[string]int{"SlowDown": http.StatusTooManyRequests,
 		"ServiceUnavailable": http.StatusTooManyRequests, "ConditionalRequestConflict": http.StatusConflict} {
-		bucket := new(s3mock.Bucket)
+		bucket := new(s3test.MockBucket)
 		put(t, openMock(t, bucket, ""), "marker")
 		s := mock(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPut {
-				s3mock.Fail(w, status, code)
+				s3test.MockFail(w, status, code)
 				return
 			}
 			bucket.ServeHTTP(w, r)
@@ -95,13 +94,13 @@ func TestALimitOnTheWritesOfAKeyIsNoOutage(t *testing.T) {
 }
 
 func TestAnotherMissingFeatureKeepsTheCondition(t *testing.T) {
-	bucket, refusals := new(s3mock.Bucket), make(chan string, 2)
+	bucket, refusals := new(s3test.MockBucket), make(chan string, 2)
 	refusals <- "NotImplemented"
 	refusals <- "NotImplemented"
 	s := mock(t, func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case code := <-refusals:
-			s3mock.Fail(w, http.StatusNotImplemented, code)
+			s3test.MockFail(w, http.StatusNotImplemented, code)
 		default:
 			bucket.ServeHTTP(w, r)
 		}
@@ -112,7 +111,7 @@ func TestAnotherMissingFeatureKeepsTheCondition(t *testing.T) {
 }
 
 func TestWrongListingsFail(t *testing.T) {
-	for want, bucket := range map[string]*s3mock.Bucket{
+	for want, bucket := range map[string]*s3test.MockBucket{
 		"byte order": {Unordered: true}, "start-after": {ExactStartAfter: true}, "list=v1": {V1Only: true},
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -125,7 +124,7 @@ func TestWrongListingsFail(t *testing.T) {
 }
 
 func TestListV1(t *testing.T) {
-	s := openMock(t, &s3mock.Bucket{V1Only: true}, "&list=v1")
+	s := openMock(t, &s3test.MockBucket{V1Only: true}, "&list=v1")
 	put(t, s, "d", "c", "a")
 	if found, err := s.List("", "b", 1); err != nil || len(found) != 1 || found[0].Key != "c" {
 		t.Errorf("got %v, %v", found, err)
@@ -148,7 +147,7 @@ func TestAMaintenancePageIsAnOutage(t *testing.T) {
 }
 
 func TestLastModifiedIsOptional(t *testing.T) {
-	s := openMock(t, &s3mock.Bucket{NoLastModified: true}, "")
+	s := openMock(t, &s3test.MockBucket{NoLastModified: true}, "")
 	put(t, s, "key")
 	expect(t, get(s), nil, "")
 }
@@ -179,7 +178,7 @@ func TestEncryption(t *testing.T) {
 	for options, want := range map[string]string{
 		"&sse=s3": "AES256 ", "&sse=kms": "aws:kms ", "&sse=kms&kms-key=" + key: "aws:kms " + key,
 	} {
-		bucket := new(s3mock.Bucket)
+		bucket := new(s3test.MockBucket)
 		s := openMock(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			got := r.Header.Get(header) + " " + r.Header.Get(header+"-Aws-Kms-Key-Id")
 			if put := r.Method == http.MethodPut; put && got != want || !put && got != " " {
@@ -190,13 +189,13 @@ func TestEncryption(t *testing.T) {
 		put(t, s, "key")
 		expect(t, get(s), nil, "")
 	}
-	s := openMock(t, &s3mock.Bucket{NoEncryption: true}, "&sse=s3")
+	s := openMock(t, &s3test.MockBucket{NoEncryption: true}, "&sse=s3")
 	expect(t, s.Put("key", strings.NewReader("x"), 1), objectstore.ErrConfig, "encrypt")
 }
 
 func TestVersionsAreDeletedOnRequest(t *testing.T) {
 	for options, want := range map[string]int{"": 5, "&versions=keep": 5, "&versions=delete": 1} {
-		bucket := &s3mock.Bucket{Versioned: true, NoConditions: true}
+		bucket := &s3test.MockBucket{Versioned: true, NoConditions: true}
 		s := openMock(t, bucket, options)
 		put(t, s, "a", "a", "a.page", "a.page")
 		expect(t, s.Delete("a"), nil, "")

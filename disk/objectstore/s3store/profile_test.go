@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/tapedeck/tapedeck/disk/objectstore"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 func writeFile(t *testing.T, path, text string) string {

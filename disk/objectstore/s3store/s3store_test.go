@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/disk/objectstore"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) string {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
 )
 
 // IsCopy reports whether a stored message's producer is the broker, which redrives and releases scheduled messages.

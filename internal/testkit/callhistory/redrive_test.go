@@ -5,7 +5,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/internal/deadletter"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 )
 
 func TestASecondCopyOfOneLetterStaysUnmarked(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 const (

@@ -18,7 +18,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/net/tlsnet/certs"
 )
 
 const certificateLifetime = 30 * 24 * time.Hour
@@ -35,7 +34,7 @@ const (
 // Security holds the certificates and tokens of a cluster. Nil means that security is off.
 type Security struct {
 	Dir        string
-	authority  *certs.Authority
+	authority  *tlsnet.Authority
 	dial       tlsnet.DialFunc
 	adminToken string
 	// loadToken is for publishing and consuming. Unlike the admin token, it is subject to permissions.
@@ -49,7 +48,7 @@ type Security struct {
 func (c *Cluster) secure() (err error) {
 	s := &Security{Dir: filepath.Join(c.Dir, "certs"), adminToken: rand.Text() + rand.Text()}
 	s.loadToken.Store(&s.adminToken)
-	if s.authority, err = certs.Open(s.Dir); err != nil {
+	if s.authority, err = tlsnet.OpenAuthority(s.Dir); err != nil {
 		return err
 	}
 	tcp := &net.Dialer{Timeout: 2 * time.Second}

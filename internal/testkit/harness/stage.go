@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 // Stage is the directory, the binary and the processes of one run.

@@ -1,5 +1,5 @@
 // Package kafkatest sends single Kafka requests in tests. Unlike a real client it never retries,
-// so a test sees every error code. It encodes records with kmsg, not with internal/kafka.
+// so a test sees every error code. It encodes records with kmsg, not with core/kafka.
 package kafkatest
 
 import (

@@ -18,9 +18,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const startTimeout = 5 * time.Minute

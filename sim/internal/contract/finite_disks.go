@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
@@ -17,7 +16,7 @@ import (
 // checkReports waits until the status and the alerts agree with the truth.
 func (c *cluster) checkReports() {
 	observer := c.anyNode()
-	c.resolves(func() string { return reports.Compare(c.World, observer) })
+	c.resolves(func() string { return world.CompareReports(c.World, observer) })
 }
 
 // finiteDisks lets a publisher fill disks of different sizes. Publishes must succeed for as long as
@@ -40,7 +39,7 @@ func (c *cluster) finiteDisks() {
 
 	stop := second.Harm.Capacity > 0 && c.coin()
 	refused := c.fill(3*small, func() {
-		if stop && first.Up && reports.Firing(first)[reports.DiskLow] {
+		if stop && first.Up && world.FiringAlerts(first)[world.DiskLow] {
 			first.Crash(config.LoseUnsynced)
 		}
 	})
@@ -56,7 +55,7 @@ func (c *cluster) finiteDisks() {
 			return n.Harm.Capacity == 0 || n.Disk.Used()+c.options.Limits.FreeHigh <= n.Harm.Capacity
 		})
 	}
-	c.eventually("no disk is low", func() bool { return !reports.Firing(c.Nodes...)[reports.DiskLow] })
+	c.eventually("no disk is low", func() bool { return !world.FiringAlerts(c.Nodes...)[world.DiskLow] })
 	c.resolves(c.Diverging)
 	c.wait(time.Second)
 	c.publish(1)
@@ -71,7 +70,7 @@ func (c *cluster) refuseOneBatch(low uint64) {
 	c.wait(3 * time.Second)
 	refusal := c.await(c.send(n, publishTo(0, batch.Message{Payload: make([]byte, low/4)})))
 	c.failed("a batch that does not fit", refusal.err, model.ReasonDiskFull)
-	c.eventually("a disk above the threshold is no longer low", func() bool { return !reports.Firing(n)[reports.DiskLow] })
+	c.eventually("a disk above the threshold is no longer low", func() bool { return !world.FiringAlerts(n)[world.DiskLow] })
 	n.Disk.SetFree(3 * low)
 	c.settle()
 }
@@ -168,7 +167,7 @@ func (c *cluster) ranOutOfSpace(err *model.Error) bool {
 
 func (c *cluster) lacksQuorumWithSpace() bool {
 	withSpace := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *world.Node) bool {
-		return !n.Up || reports.Firing(n)[reports.DiskLow]
+		return !n.Up || world.FiringAlerts(n)[world.DiskLow]
 	})
 	return 2*len(withSpace) <= len(c.Nodes)
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
-	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -25,7 +24,7 @@ func generatedUnderFaults(c *cluster) {
 	c.options.Limits, c.options.Choices = seed.Limits, seed.Choices
 	c.create()
 	c.startNodes()
-	g := generator.New(c.rand, c.anyMode(), world.Compress)
+	g := refmodel.NewGenerator(c.rand, c.anyMode(), world.Compress)
 	for created := false; !created; { // the drawn limits can refuse a request
 		for _, q := range g.Setup(c.Nodes[0].Now().Wall) {
 			if r := c.try(q); r.err == nil {

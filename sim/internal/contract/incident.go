@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
+	"github.com/tapedeck/tapedeck/internal/session"
 )
 
 // An incident is a subscription with live traffic and consumers whose handlers misbehave. Unlike other contracts, it

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/breaker"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 )
 
 // invalidRequests checks the limits of docs/reference/limits.md: the error names the field, and the
@@ -90,7 +90,7 @@ func (c *cluster) invalidSubscriptions() {
 			admin(&call.UpdateSubscription{Subscription: sub, Settings: s}))
 	}
 	outside := func(least, most time.Duration) time.Duration { return random.Pick(c.rand, least-1, most+1) }
-	for _, text := range generator.MalformedFilters {
+	for _, text := range refmodel.MalformedFilters {
 		err := c.refused("filter", admin(&call.UpdateSubscription{Subscription: sub, Settings: settings{Filter: text}}))
 		c.mentions(err.Message, "at character")
 	}
@@ -135,7 +135,7 @@ func (c *cluster) invalidPublishes() {
 }
 
 func (c *cluster) invalidBatches() {
-	for _, b := range generator.MalformedBatches(c.rand, c.messages(1)[0]) {
+	for _, b := range refmodel.MalformedBatches(c.rand, c.messages(1)[0]) {
 		c.refused("batch", &call.PublishBatch{Topic: "t", Batch: b})
 	}
 	c.refused("batch.messages[0]", &call.PublishBatch{Topic: "t",

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 

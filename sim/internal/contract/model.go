@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -19,7 +18,7 @@ import (
 // recorder sends generated requests and records what the reference model needs.
 type recorder struct {
 	*cluster
-	generator *generator.Generator
+	generator *refmodel.Generator
 	history   refmodel.History
 	pending   []pendingCall
 	uncertain *refmodel.Call // the first call without a definite outcome; the history ends before it
@@ -91,7 +90,7 @@ func record(c *cluster) *recorder {
 }
 
 func newRecorder(c *cluster) *recorder {
-	r := &recorder{cluster: c, generator: generator.New(c.rand, c.anyMode(), world.Compress)}
+	r := &recorder{cluster: c, generator: refmodel.NewGenerator(c.rand, c.anyMode(), world.Compress)}
 	r.history = refmodel.History{Epoch: c.Nodes[0].Now().Wall - model.Wall(c.Loop.Now), Filters: r.generator.Filters,
 		Decompress: world.Decompress}
 	r.watchCluster()

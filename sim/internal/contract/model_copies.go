@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
-	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -59,7 +58,7 @@ func (r *recorder) lettersFor(q call.Client) []batch.Message {
 func (r *recorder) observeSchedule(result call.ClientResult) {
 	if s, ok := result.(*call.ScheduleResult); ok && !s.Duplicate {
 		for _, at := range s.Times {
-			if due := time.Duration(at - r.history.Epoch); due < r.Loop.Now+generator.MaxNearDelay {
+			if due := time.Duration(at - r.history.Epoch); due < r.Loop.Now+refmodel.MaxNearDelay {
 				r.dueBy = max(r.dueBy, due)
 			}
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -75,7 +74,7 @@ func partialFaults(c *cluster) {
 	r.checkSecondFault()
 
 	mend()
-	c.resolves(func() string { return reports.FalseAlarm(c.World, c.anyNode()) })
+	c.resolves(func() string { return world.FalseAlarm(c.World, c.anyNode()) })
 	r.round(resumesIn)
 }
 
@@ -201,9 +200,9 @@ func (r *partialRun) checkStatus() {
 		})
 	}
 	r.wait(time.Second)
-	firing := reports.Firing(r.Nodes...)
-	r.require(firing[reports.PeerUnreachable], "%v, and no alert fires", r.fault)
-	r.require(!firing[reports.PartitionsLeaderless], "%v, and an alert reports partitions without a leader", r.fault)
+	firing := world.FiringAlerts(r.Nodes...)
+	r.require(firing[world.PeerUnreachable], "%v, and no alert fires", r.fault)
+	r.require(!firing[world.PartitionsLeaderless], "%v, and an alert reports partitions without a leader", r.fault)
 }
 
 // checkSecondFault requires that the status announces which partitions the loss of another node would stop, and that
@@ -233,7 +232,7 @@ func (r *partialRun) checkSecondFault() {
 	if stopsSome && len(r.Nodes) > 3 { // three nodes would lose the metadata too, which has another alert
 		lost.Crash(config.KeepUnsynced)
 		r.wait(5 * time.Second)
-		r.require(reports.Firing(a, b)[reports.PartitionsLeaderless], "%v, %s is down, and no alert fires", r.fault, lost.ID)
+		r.require(world.FiringAlerts(a, b)[world.PartitionsLeaderless], "%v, %s is down, and no alert fires", r.fault, lost.ID)
 		lost.Start()
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -38,7 +37,7 @@ const (
 type progressRun struct {
 	*cluster
 	plan    progressPlan
-	monitor *progress.Monitor
+	monitor *ProgressMonitor
 	// With streams of their own, the events and the traffic stay the same when the product makes other requests.
 	events, traffic, failovers *random.Stream
 
@@ -113,7 +112,7 @@ func (c *cluster) startProgressRun(plan progressPlan) *progressRun {
 
 	r := &progressRun{cluster: c, plan: plan, publishedTo: c.Loop.Now, events: c.Stream("progress events"),
 		traffic: c.Stream("progress traffic"), failovers: c.Stream("progress failovers")}
-	r.monitor = progress.New(progress.Config{
+	r.monitor = NewProgressMonitor(ProgressConfig{
 		Settings: plan.settings,
 		Now:      func() time.Duration { return c.Loop.Now },
 		Owner: func(p model.Partition) model.MemberID {
@@ -143,13 +142,13 @@ func (r *progressRun) finishRun() {
 	for (r.monitor.InOutage() || r.monitor.IsPaused()) && r.Loop.Ran < maxEvents {
 		r.observe(tick)
 	}
-	deadline := progress.MaxWait
+	deadline := MaxWait
 	if r.plan.settings.CircuitBreaker == model.On {
-		deadline = progress.MaxWaitWithBreaker
+		deadline = MaxWaitWithBreaker
 	}
 	r.observe(deadline + 2*slack)
 
-	const checksPerDeadline = int(progress.MaxWait / tick)
+	const checksPerDeadline = int(MaxWait / tick)
 	if r.monitor.Coverage.Backlog >= checksPerDeadline {
 		r.Probe("progress checked with waiting work")
 	}
@@ -193,7 +192,7 @@ func (r *progressRun) observeOutage() {
 }
 
 func (r *progressRun) addWorker() {
-	cfg := progress.MemberConfig{ID: model.MemberID(fmt.Sprint("worker-", len(r.all)+1)), Handlers: r.plan.handlers,
+	cfg := ProgressMemberConfig{ID: model.MemberID(fmt.Sprint("worker-", len(r.all)+1)), Handlers: r.plan.handlers,
 		MaxBatch: r.plan.maxBatch}
 	slowdown := 1
 	if r.plan.hasUnequal {
@@ -260,7 +259,7 @@ func (r *progressRun) publishAll(n int, isBad func() bool) {
 
 // publishKeys publishes one message for each key. No node fails meanwhile, so their offsets are known in advance.
 func (r *progressRun) publishKeys(p model.Partition, keys []string, isBad func() bool) {
-	var last *progress.Message
+	var last *ProgressMessage
 	messages := r.keyed(len(keys), func(i int) string {
 		last = r.monitor.Publish(p, keys[i], isBad())
 		return keys[i]

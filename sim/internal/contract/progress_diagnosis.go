@@ -4,9 +4,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -23,7 +22,7 @@ func (r *progressRun) judgeDiagnosis() {
 	}
 	r.judgedAt = r.Loop.Now
 	d := diagnosis.Of(r.subscription())
-	verdict := progress.Verdict{Alarm: d.Alarm, IsHung: d.Cause == diagnosis.Hung, Text: d.Summary + " " + d.Advice,
+	verdict := ProgressVerdict{Alarm: d.Alarm, IsHung: d.Cause == diagnosis.Hung, Text: d.Summary + " " + d.Advice,
 		SuggestsSkip: strings.Contains(d.Advice, "subscription skip")}
 	if d.MessageIsCause {
 		verdict.Blamed = r.monitor.Message(d.Message.Partition, d.Message.Offset)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -138,7 +137,7 @@ func (r *progressRun) pause() {
 	if r.monitor.IsPaused() {
 		return
 	}
-	lasts := time.Duration(random.Pick(r.events, 1, 4, 5, 6)) * progress.MaxPauseDelay / 2
+	lasts := time.Duration(random.Pick(r.events, 1, 4, 5, 6)) * MaxPauseDelay / 2
 	q := &call.PauseSubscription{Subscription: sub, For: lasts}
 	end := r.Loop.Now + lasts
 	if r.events.IntN(2) == 0 {

@@ -5,9 +5,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -22,7 +21,7 @@ const (
 // once, and handles one response at a time. To the monitor, each response is one call.
 type shareWorker struct {
 	run    *shareRun
-	member *progress.Member
+	member *ProgressMember
 	// prefetches makes it fetch from a broker once it has begun that broker's last response, as franz-go does.
 	// Otherwise it fetches only while it has no records, as Java does.
 	prefetches bool
@@ -31,7 +30,7 @@ type shareWorker struct {
 
 	sessions [shareBrokers]*brokerSession
 	buffer   []*shareResponse // the first one is being handled
-	call     *progress.Call
+	call     *ProgressCall
 	acks     int // in flight
 	opening  int // sessions
 	// orphansExpire is the end of the locks that stopped brokers have left.
@@ -49,7 +48,7 @@ type brokerSession struct {
 type shareResponse struct {
 	session  *brokerSession
 	accepts  []sharegroup.PartitionAcks
-	messages []*progress.Message
+	messages []*ProgressMessage
 	keys     []shareKey // by message
 	expires  time.Duration
 }
@@ -60,7 +59,7 @@ type shareKey struct {
 }
 
 func (r *shareRun) newShareWorker(name string) *shareWorker {
-	cfg := progress.MemberConfig{ID: model.MemberID(name), Handlers: 1, KeepsPrefetched: true}
+	cfg := ProgressMemberConfig{ID: model.MemberID(name), Handlers: 1, KeepsPrefetched: true}
 	return &shareWorker{run: r, member: r.monitor.Join(cfg), prefetches: r.events.IntN(2) == 0}
 }
 
@@ -212,9 +211,9 @@ func (w *shareWorker) waitsForExpiry(b *shareResponse) bool {
 
 // endCall takes whether the records are sure to be delivered again. Others may have been accepted elsewhere.
 func (w *shareWorker) endCall(willReturn bool) {
-	outcome := progress.Succeeded
+	outcome := ProgressSucceeded
 	if willReturn {
-		outcome = progress.Interrupted
+		outcome = ProgressInterrupted
 	}
 	w.call.HasLostLock = w.buffer[0].session.isClosed || !w.run.isLocked(w.buffer[0])
 	w.call.End(outcome)

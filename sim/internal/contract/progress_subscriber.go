@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -42,15 +41,15 @@ type subscriber struct {
 }
 
 type streamMessage struct {
-	truth      *progress.Message
+	truth      *ProgressMessage
 	lane       lane
 	delivery   uint64
 	generation model.Generation
 	receivedAt time.Duration
-	call       *progress.Call
+	call       *ProgressCall
 }
 
-func (r *progressRun) newSubscriber(cfg progress.MemberConfig, slowdown int) *subscriber {
+func (r *progressRun) newSubscriber(cfg ProgressMemberConfig, slowdown int) *subscriber {
 	cfg.IsForeign = true
 	s := &subscriber{workerState: workerState{run: r, member: r.monitor.Join(cfg), slowdown: slowdown}}
 	s.stream = uint64(r.Loop.Now)
@@ -210,10 +209,10 @@ func (s *subscriber) startCall(m *streamMessage) {
 		}
 		s.running = slices.DeleteFunc(s.running, func(other *streamMessage) bool { return other == m })
 		if willFail || r.monitor.InOutage() {
-			m.call.End(progress.Failed)
+			m.call.End(ProgressFailed)
 			s.nacks = append(s.nacks, m)
 		} else {
-			m.call.End(progress.Succeeded)
+			m.call.End(ProgressSucceeded)
 			s.acks = append(s.acks, m)
 		}
 		s.step()
@@ -300,7 +299,7 @@ func (s *subscriber) crash() {
 	s.isDead = true
 	s.member.Crash()
 	for _, m := range s.running {
-		m.call.End(progress.Interrupted)
+		m.call.End(ProgressInterrupted)
 	}
 	s.run.longLeasesEnd = max(s.run.longLeasesEnd, s.longLeaseEnd)
 	s.awaitStreamDeadline()

@@ -6,8 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/sim/internal/progress"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -24,7 +23,7 @@ type progressWorker interface {
 // workerState is what every kind of worker has.
 type workerState struct {
 	run       *progressRun
-	member    *progress.Member
+	member    *ProgressMember
 	slowdown  int // the factor of its job lengths
 	isLeaving bool
 	isDead    bool
@@ -45,7 +44,7 @@ type worker struct {
 
 type queuedMessage struct {
 	session.Delivery
-	truth *progress.Message
+	truth *ProgressMessage
 	lane  lane
 }
 
@@ -59,10 +58,10 @@ type lane struct {
 type workerCall struct {
 	messages []queuedMessage
 	began    model.Mono
-	truth    *progress.Call
+	truth    *ProgressCall
 }
 
-func (r *progressRun) newWorker(cfg progress.MemberConfig, slowdown int) *worker {
+func (r *progressRun) newWorker(cfg ProgressMemberConfig, slowdown int) *worker {
 	s := &r.plan.settings
 	w := &worker{workerState: workerState{run: r, member: r.monitor.Join(cfg), slowdown: slowdown}, wakeAt: model.Never}
 	w.session = session.NewConsumer(session.ConsumerConfig{
@@ -235,14 +234,14 @@ func (w *worker) admit(messages []queuedMessage) (counting []queuedMessage, isPo
 
 func (w *worker) startCall(messages []queuedMessage) {
 	r := w.run
-	truths := make([]*progress.Message, len(messages))
+	truths := make([]*ProgressMessage, len(messages))
 	for i := range messages {
 		truths[i] = messages[i].truth
 	}
 	c := &workerCall{messages: messages, began: r.now(), truth: w.member.Start(truths...)}
 	w.running = append(w.running, c)
 	w.session.BeginCall(c.began)
-	hasBad := slices.ContainsFunc(truths, func(m *progress.Message) bool { return m.IsBad })
+	hasBad := slices.ContainsFunc(truths, func(m *ProgressMessage) bool { return m.IsBad })
 	willFail := hasBad || r.monitor.InOutage() || w.member.IsBroken()
 	r.Trace.Say(r.Loop.Now, string(w.member.ID), world.KindClient, "starts %v: batch=%d attempt=%d fails=%v buffered=%d",
 		truths[0], len(truths), messages[0].Attempt, willFail, len(w.queued))
@@ -257,29 +256,29 @@ func (w *worker) startCall(messages []queuedMessage) {
 func (w *worker) finishCall(c *workerCall, hasFailed bool) {
 	now := w.run.now()
 	if !hasFailed {
-		w.endCall(c, progress.Succeeded)
+		w.endCall(c, ProgressSucceeded)
 		for i := range c.messages {
 			w.session.Processed(now, c.messages[i].Delivery)
 		}
 		return
 	}
-	w.endCall(c, progress.Failed)
+	w.endCall(c, ProgressFailed)
 	for i := range c.messages {
 		m := &c.messages[i]
 		w.session.NackWith(now, m.Delivery, 0, call.NackDetail{Error: "the handler failed"})
 	}
 }
 
-func (w *worker) endCall(c *workerCall, outcome progress.Outcome) {
+func (w *worker) endCall(c *workerCall, outcome ProgressOutcome) {
 	w.running = slices.DeleteFunc(w.running, func(other *workerCall) bool { return other == c })
 	w.session.EndCall(w.run.now(), c.began, len(c.messages))
 	c.truth.End(outcome)
-	if outcome == progress.Succeeded || outcome == progress.Failed {
+	if outcome == ProgressSucceeded || outcome == ProgressFailed {
 		ds := make([]*session.Delivery, len(c.messages))
 		for i := range c.messages {
 			ds[i] = &c.messages[i].Delivery
 		}
-		w.session.EndBatch(ds, outcome == progress.Failed)
+		w.session.EndBatch(ds, outcome == ProgressFailed)
 	}
 }
 
@@ -297,7 +296,7 @@ func (w *worker) interruptOverdueCalls() {
 		if w.deadlineOf(c) > now {
 			continue
 		}
-		w.endCall(c, progress.Interrupted)
+		w.endCall(c, ProgressInterrupted)
 		for i := range c.messages {
 			w.session.Interrupt(now, &c.messages[i].Delivery)
 		}
@@ -324,6 +323,6 @@ func (w *worker) crash() {
 	w.isDead = true
 	w.member.Crash()
 	for len(w.running) > 0 {
-		w.endCall(w.running[0], progress.Interrupted)
+		w.endCall(w.running[0], ProgressInterrupted)
 	}
 }

@@ -2,8 +2,8 @@ package contract
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 )
 
 // declaredSubscription replaces the group's own subscription with an operator's, which also has a Pub/Sub name.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -21,7 +20,7 @@ type Nemesis struct {
 	harmless bool            // see During
 	Struck   []config.Strike // what was done, in order
 
-	Points *faultpoints.Injector
+	Points *PointInjector
 	alone  *random.Stream // whether what is damaged is left alone with it
 	crowd  *random.Stream // whether all disks but one are full
 }
@@ -38,7 +37,7 @@ func New(w *world.World) *Nemesis { return newNemesis(w, 0) }
 
 func newNemesis(w *world.World, every time.Duration) *Nemesis {
 	m := &Nemesis{w: w, began: w.Loop.Now, alone: w.Stream("nemesis alone"), crowd: w.Stream("nemesis crowd")}
-	m.Points = faultpoints.Start(w, every, m.inject, func(k config.Strike) { m.Struck = append(m.Struck, k) })
+	m.Points = StartInjector(w, every, m.inject, func(k config.Strike) { m.Struck = append(m.Struck, k) })
 	return m
 }
 

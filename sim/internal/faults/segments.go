@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -179,7 +178,7 @@ func hasPlaceholder(n *world.Node) bool {
 		r := shard.Replica(id)
 		view := r.View()
 		for i := view.Applied + 1; i <= view.Last; i++ {
-			if _, data, ok := r.Entry(i); ok && placeholder.Is(data) {
+			if _, data, ok := r.Entry(i); ok && batch.IsPlaceholder(data) {
 				return true
 			}
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/faultpoints"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -95,7 +94,7 @@ func readPoint(c *command, k *config.Strike) {
 	switch {
 	case verb == "" || !slices.Contains(world.Classes, class):
 		c.fail("on=%s must start with one of %s/", k.On, strings.Join(world.Classes, "/, "))
-	case !faultpoints.Fits(k.Kind, class):
+	case !faults.FitsPoint(k.Kind, class):
 		c.fail("%s does not apply to %s operations", k.Kind, class)
 	case c.has("at"):
 		c.fail("takes either at= or on=")

@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -220,7 +219,7 @@ func (r *Runner) noteKeys(v batch.View) {
 	}
 	messages, _ := v.Messages(world.Decompress) // the history's checks report a batch that is missing
 	for i := range messages {
-		r.keys[history.MessageID(&messages[i])] = string(messages[i].Key)
+		r.keys[world.MessageID(&messages[i])] = string(messages[i].Key)
 	}
 }
 

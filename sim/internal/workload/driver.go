@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -124,7 +124,7 @@ func topicOf(q call.Client) string {
 	return ""
 }
 
-// machine is what core/session's producers and consumers have in common.
+// machine is what internal/session's producers and consumers have in common.
 type machine interface {
 	Poll(now model.Mono) []session.Send
 	Next() model.Mono

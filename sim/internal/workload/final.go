@@ -8,7 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // ReadBack reads every partition's log and every cursor through the front door:
@@ -102,7 +102,7 @@ func (r *Runner) readLogFrom(c *Client, topic string, p model.Partition, from mo
 				for _, v := range f.Batches {
 					r.noteKeys(v)
 					r.noteTags(v)
-					for _, m := range history.Delivered([]batch.View{v}, 0, at, f.Next, 0) {
+					for _, m := range world.Delivered([]batch.View{v}, 0, at, f.Next, 0) {
 						log.Messages = append(log.Messages, checker.LogMessage{Offset: m.Offset, Payload: m.Payload,
 							AppendTime: m.AppendTime, Producer: v.Producer(), Epoch: v.Epoch(),
 							Sequence: sequenceAt(v, m.Offset), Only: r.redriving.recipient(v.Producer())})

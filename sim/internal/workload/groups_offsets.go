@@ -11,10 +11,10 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 

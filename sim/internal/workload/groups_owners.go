@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

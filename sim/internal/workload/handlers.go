@@ -7,8 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/internal/prefetch"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -111,7 +110,7 @@ func (c *consumer) startHandler(d session.Delivery, order orderKey) {
 	case c.run.healed:
 		duration = 0
 	case c.handlers.stalls && c.rand.IntN(callsPerStall) == 0:
-		duration = c.rand.Between(prefetch.Target, prefetch.MaxWait)
+		duration = c.rand.Between(session.PrefetchTarget, session.MaxWait)
 	case c.handlers.isSlow:
 		duration = c.rand.Between(0, timeout)
 	case c.rand.IntN(callsPerSlowOne) == 0:

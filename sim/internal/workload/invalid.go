@@ -10,8 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
-	"github.com/tapedeck/tapedeck/sim/internal/generator"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 )
 
 const (
@@ -117,7 +117,7 @@ func (k *invalidLoad) subscriptionSettings() invalidRequest {
 }
 
 func (k *invalidLoad) filter() invalidRequest {
-	s := model.SubscriptionSettings{Filter: random.Pick(k.rand, generator.MalformedFilters...)}
+	s := model.SubscriptionSettings{Filter: random.Pick(k.rand, refmodel.MalformedFilters...)}
 	return invalidField("filter", k.defineSubscription(s))
 }
 
@@ -152,7 +152,7 @@ func (k *invalidLoad) message() invalidRequest {
 }
 
 func (k *invalidLoad) encodedBatch() invalidRequest {
-	b := random.Pick(k.rand, generator.MalformedBatches(k.rand, validMessage())...)
+	b := random.Pick(k.rand, refmodel.MalformedBatches(k.rand, validMessage())...)
 	return invalidField("batch", &call.PublishBatch{Topic: k.topic, Batch: b})
 }
 

@@ -2,8 +2,8 @@ package workload
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 

@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/contract"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -165,7 +164,7 @@ func (r *Runner) checkNoAlarm() string {
 	w := r.World
 	running := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool { return !n.Up })
 	observer := random.Pick(w.Stream("observer of health"), running...)
-	return r.require(reports.NoFalseAlarm, func() string { return reports.FalseAlarm(w, observer) })
+	return r.require(world.NoFalseAlarm, func() string { return world.FalseAlarm(w, observer) })
 }
 
 // awaitPublishes runs until no publish can still be committed.

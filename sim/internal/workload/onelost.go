@@ -12,7 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
@@ -84,7 +83,7 @@ func (r *Runner) losesOne() (stuck string) {
 	}
 	r.World.Fault(n.ID, world.KindNotice, "single failure after recovery: %s", way.kind)
 	r.probe("lost at rest: " + way.kind)
-	terms, moves := r.World.HighestTerms(), reports.Moves{}
+	terms, moves := r.World.HighestTerms(), world.ReportedMoves{}
 	mend, within := r.World.Nemesis.CarryOut(&config.Strike{Kind: way.kind, Node: n.ID}), r.goesOnIn(way.found)
 	for end := r.World.Loop.Now + within + 2*time.Second; stuck == "" && r.World.Loop.Now < end && r.World.Broken == nil; {
 		r.World.Run(100*time.Millisecond, nil)
@@ -136,9 +135,9 @@ func (l *oneLost) checkReports(lost *world.Node, s *random.Stream, absent ...*wo
 	w := l.r.World
 	others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *world.Node) bool { return !n.Up || n == lost })
 	observer := random.Pick(s, others...)
-	wrong := l.r.Eventually(5*time.Second, func() string { return reports.Compare(w, observer, absent...) })
+	wrong := l.r.Eventually(5*time.Second, func() string { return world.CompareReports(w, observer, absent...) })
 	if wrong != "" {
-		w.Violate(reports.Invariant, "%s", wrong)
+		w.Violate(world.ReportsInvariant, "%s", wrong)
 	}
 }
 

@@ -8,8 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/core/session"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -59,7 +58,7 @@ func (p *producer) work(every time.Duration) {
 			p.sent++
 			m := p.run.message(p.Client, p.topic, p.sent)
 			p.keys = append(p.keys, string(m.Key))
-			p.ids = append(p.ids, history.MessageID(&m))
+			p.ids = append(p.ids, world.MessageID(&m))
 			if err := p.session.Add(p.now(), m, uint64(p.sent)); err != nil && err.Reason != model.ReasonThrottled {
 				p.failed = append(p.failed, err.Error())
 			}

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -76,7 +75,7 @@ func ExitName(exit int) string {
 // Runner is one seed's workload on one world.
 type Runner struct {
 	World      *world.World
-	Recorder   *history.Recorder
+	Recorder   *world.Recorder
 	clients    int
 	producers  []*producer
 	consumers  []*consumer
@@ -114,7 +113,7 @@ type Runner struct {
 
 // NewRunner returns a runner without clients.
 func NewRunner(w *world.World) *Runner {
-	return &Runner{World: w, Recorder: &history.Recorder{World: w}, Counts: map[string]uint32{},
+	return &Runner{World: w, Recorder: &world.Recorder{World: w}, Counts: map[string]uint32{},
 		processed: map[message]bool{}, keys: map[uint64]string{}, unguarded: map[message]bool{},
 		calls: map[string][]finishedCall{}, passesFilter: map[uint64]bool{}}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
-	"github.com/tapedeck/tapedeck/sim/internal/reports"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -17,7 +16,7 @@ import (
 func (o *operator) freeDiskSpace(s *random.Stream) func() {
 	w := o.r.World
 	for _, n := range w.Nodes {
-		if !n.Up || n.Harm.Capacity == 0 || !reports.Firing(n)[reports.DiskLow] {
+		if !n.Up || n.Harm.Capacity == 0 || !world.FiringAlerts(n)[world.DiskLow] {
 			continue
 		}
 		if w.Opts.Operator.Retention > 0 && s.IntN(2) == 0 { // only such runs expect messages to be deleted

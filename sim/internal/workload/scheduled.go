@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -103,7 +102,7 @@ func (s *scheduler) schedule() {
 			m.Key, replaceable = fmt.Appendf(nil, "%s-%d", s.name, s.sequence), false
 		}
 		q.Messages, released.Messages = append(q.Messages, m), append(released.Messages, m.Message)
-		models = append(models, &scheduledMessage{payload: history.MessageID(&m.Message), due: m.Due,
+		models = append(models, &scheduledMessage{payload: world.MessageID(&m.Message), due: m.Due,
 			distant: delay == distantDelay, replaceable: replaceable})
 	}
 	// To the history, a release is one publish whose response never arrives.
@@ -404,7 +403,7 @@ func (d *drill) scheduleAfterRestore() string {
 		}
 		d.require(scheduledKept, func() string {
 			log, stuck := d.readLogFrom(d.c, topic, p, d.recovered(topic, p).End)
-			id := history.MessageID(&m.Message)
+			id := world.MessageID(&m.Message)
 			isReleased := func(stored checker.LogMessage) bool { return stored.Payload == id }
 			if stuck == "" && !slices.ContainsFunc(log.Messages, isReleased) {
 				return fmt.Sprintf("a message that was scheduled after the restore is not in %s/%d", topic, p)

@@ -8,9 +8,9 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )

@@ -8,9 +8,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/tail"
+	"github.com/tapedeck/tapedeck/core/tail"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
-	"github.com/tapedeck/tapedeck/sim/internal/history"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -76,7 +75,7 @@ func (c *tailClient) take(u *tail.Update) {
 	}
 	for _, r := range u.Ranges {
 		p := c.partition(r.Partition)
-		for _, m := range history.Delivered(r.Batches, r.Partition, r.From, r.To, 0) {
+		for _, m := range world.Delivered(r.Batches, r.Partition, r.From, r.To, 0) {
 			if m.Offset < p.position.Offset || p.position.AtTime {
 				c.violate(r.Partition, "offset %d follows position %+v", m.Offset, p.position)
 			}
@@ -133,7 +132,7 @@ func (r *Runner) noteTags(v batch.View) {
 		panic(err) // the simulator stores only decodable batches
 	}
 	for i := range messages {
-		r.passesFilter[history.MessageID(&messages[i])] = config.TagOf(&messages[i]) == wanted
+		r.passesFilter[world.MessageID(&messages[i])] = config.TagOf(&messages[i]) == wanted
 	}
 }
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/internal/placeholder"
 )
 
 // stateEvery is the distance of applied indexes at which the replicas' states
@@ -267,7 +267,7 @@ func (v *Invariants) log(n *Node, r *replica.Replica, view *replica.View, look *
 		if look.last > 0 { // otherwise the entry was recovered
 			n.reportEntry(view, data)
 		}
-		if !placeholder.Is(data) { // reads and the final logs show whether it is repaired
+		if !batch.IsPlaceholder(data) { // reads and the final logs show whether it is repaired
 			v.judge(n, v.watch.Entry(view.Group, view.Replica, i, term, xxhash.Sum64(data)))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/choice"
-	"github.com/tapedeck/tapedeck/core/consumergroup"
+	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 	"github.com/tapedeck/tapedeck/node"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/realkafka"
 )
 

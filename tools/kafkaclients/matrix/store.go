@@ -9,8 +9,7 @@ import (
 	"sync/atomic"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/disk/objectstore/s3test"
-	"github.com/tapedeck/tapedeck/internal/testkit/s3mock"
+	"github.com/tapedeck/tapedeck/internal/testkit/s3test"
 )
 
 const (
@@ -23,7 +22,7 @@ const (
 // flakyStore is an S3 bucket on loopback that can be made unavailable.
 type flakyStore struct {
 	*httptest.Server
-	bucket s3mock.Bucket
+	bucket s3test.MockBucket
 	isDown atomic.Bool
 }
 
@@ -40,7 +39,7 @@ func (s *flakyStore) url() string { return "s3://bucket/matrix?endpoint=" + s.UR
 // ServeHTTP implements http.Handler.
 func (s *flakyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.isDown.Load() {
-		s3mock.Fail(w, http.StatusServiceUnavailable, "ServiceUnavailable")
+		s3test.MockFail(w, http.StatusServiceUnavailable, "ServiceUnavailable")
 		return
 	}
 	s.bucket.ServeHTTP(w, r)

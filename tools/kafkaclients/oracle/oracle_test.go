@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"github.com/tapedeck/tapedeck/internal/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/internal/testkit/realkafka"
 )
 

@@ -1,4 +1,4 @@
-// The same as the Go package internal/batchlimit. A handler's error fails its whole batch, although one message may be
+// The same as the Go package internal/session. A handler's error fails its whole batch, although one message may be
 // the cause. Two limits find that message in a few calls, and keep the others from becoming dead letters with it:
 //
 // - The limit by attempt falls from the full size to 1, which it reaches on the last attempt or the fifth. It needs no

@@ -1,5 +1,5 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { Code, createClient, type Client as ServiceClient } from "@connectrpc/connect";
+import { createClient, type Client as ServiceClient } from "@connectrpc/connect";
 import {
   AuthService,
   ClusterService,

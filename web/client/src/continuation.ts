@@ -4,7 +4,7 @@
 //
 // A node of release 0.7.0 omits the continuations while its catalog lags. Its messages then continue nothing.
 //
-// core/session/continuation.go has the same rule. Both are tested with core/session/testdata/deliveries.txt.
+// internal/session/continuation.go has the same rule. Both are tested with internal/session/testdata/deliveries.txt.
 
 import type { PullResponse } from "./api.js";
 import type { Leases } from "./leases.js";

@@ -1,7 +1,7 @@
 import type { Leases } from "./leases.js";
 
 /**
- * Has the coordinator limit each key of a member with several handlers, as core/session/flow.go does. A slow key then
+ * Has the coordinator limit each key of a member with several handlers, as internal/session/flow.go does. A slow key then
  * cannot fill the buffer, and the member must keep pulling for the others while most of it is in use.
  */
 export class KeyFlowControl {

@@ -1,4 +1,4 @@
-// The consumer's side of the protocol. The rules follow the Go package core/session, except that acks
+// The consumer's side of the protocol. The rules follow the Go package internal/session, except that acks
 // always name single offsets, so an ack can never cover a message that the application has not seen.
 
 import { durationFromMs, durationMs, timestampNow } from "@bufbuild/protobuf/wkt";

@@ -1,4 +1,4 @@
-// The same as the Go package internal/prefetch. A message in a buffer is out of every other member's reach, so the
+// The same as the Go package internal/session. A message in a buffer is out of every other member's reach, so the
 // amount is a time and not a count: each handler may have `targetMs` of work waiting, by the measured time per message.
 
 /** How much work may wait for each handler. */

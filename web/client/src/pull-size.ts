@@ -1,4 +1,4 @@
-// The same as core/session/pull_size.go, which gives the reasons.
+// The same as internal/session/pull_size.go, which gives the reasons.
 
 import type { PullResponse } from "./api.js";
 

@@ -1,8 +1,8 @@
-// The same rules as core/session/prefetch.go. A held message is waiting until the application is given it. A member
+// The same rules as internal/session/prefetch.go. A held message is waiting until the application is given it. A member
 // pulls only while its handlers have capacity for more waiting messages, and gives back those that wait too long.
 //
 // A batch consumer pulls full batches, but handles the messages of a failed one in smaller batches. Such a message
-// takes more of a handler's time, so it is also counted in calls, as in core/session/batches.go.
+// takes more of a handler's time, so it is also counted in calls, as in internal/session/batches.go.
 
 import { BatchLimiter } from "./batch-limit.js";
 import type { Lease, Leases } from "./leases.js";

@@ -155,7 +155,7 @@ class Script {
   }
 }
 
-const table = readFileSync(new URL("../../../core/session/testdata/deliveries.txt", import.meta.url), "utf8");
+const table = readFileSync(new URL("../../../internal/session/testdata/deliveries.txt", import.meta.url), "utf8");
 const cases = table.split("\ncase ").slice(1);
 
 async function runCase(block: string): Promise<void> {

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Code, ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
-import { Cluster, range, root } from "../../testing/cluster.js";
+import { Cluster, range } from "../../testing/cluster.js";
 import { Mode, Permission } from "../src/api.js";
 import { Client, partitionFor, type ClientOptions } from "../src/index.js";
 

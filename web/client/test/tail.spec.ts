@@ -1,6 +1,5 @@
-import { join } from "node:path";
 import { expect, test } from "@playwright/test";
-import { Cluster, range, root } from "../../testing/cluster.js";
+import { Cluster, range } from "../../testing/cluster.js";
 import { bundleClient } from "../../testing/bundle.js";
 import { Client, Code, type Tail } from "../src/index.js";
 

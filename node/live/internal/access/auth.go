@@ -19,8 +19,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/node/live/internal/audit"
-	"github.com/tapedeck/tapedeck/node/live/internal/authn"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
@@ -46,10 +44,10 @@ const (
 type authenticator struct {
 	maxLag time.Duration
 	files  []*builtinTokens
-	oidc   *authn.OIDC // nil: not configured
-	audit  *audit.Log
+	oidc   *OIDC // nil: not configured
+	audit  *AuditLog
 
-	members audit.Members // used only on the event loop
+	members AuditMembers // used only on the event loop
 
 	policy  atomic.Pointer[auth.Policy] // from the last sync
 	pending atomic.Pointer[policySync]  // the sync that starts next
@@ -63,7 +61,7 @@ type authenticator struct {
 
 // builtinTokens are the tokens of one file.
 type builtinTokens struct {
-	authn.TokenFile
+	TokenFile
 	permission auth.Permission
 	failing    bool
 }
@@ -146,7 +144,7 @@ func (g *Guard) load() error {
 	c := cfg.Auth
 	switch {
 	case c == nil:
-		cfg.Log = slog.New(audit.Redactor{}.Handler(cfg.Log.Handler()))
+		cfg.Log = slog.New(Redactor{}.Handler(cfg.Log.Handler()))
 		return nil
 	case cfg.DisableAuth:
 		return errors.New("--disable-auth cannot be combined with --admin-token-file or other authentication flags")
@@ -164,16 +162,16 @@ func (g *Guard) load() error {
 	a.synced.Store(new(time.Now()))
 	// Monitor comes first, so that a token in both files gets the lower permission.
 	err := errors.Join(a.addFile(c.MonitorTokenFile, auth.Monitor), a.addFile(c.AdminTokenFile, auth.Admin))
-	redactor := audit.Redactor{Secrets: a.secrets}
+	redactor := Redactor{Secrets: a.secrets}
 	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
-	oidc := authn.OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
+	oidc := OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
 		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail,
 		GroupsClaim: c.OIDCGroupsClaim, GroupsSeparator: c.OIDCGroupsSeparator}
-	if err == nil && oidc != (authn.OIDCConfig{}) {
-		a.oidc, err = authn.NewOIDC(oidc, log)
+	if err == nil && oidc != (OIDCConfig{}) {
+		a.oidc, err = NewOIDC(oidc, log)
 	}
-	a.audit, g.auth = audit.New(log.Handler(), redactor), a
+	a.audit, g.auth = NewAudit(log.Handler(), redactor), a
 	return err
 }
 
@@ -188,7 +186,7 @@ func (a *authenticator) addFile(path string, p auth.Permission) error {
 	if path == "" {
 		return nil
 	}
-	f := &builtinTokens{TokenFile: authn.TokenFile{Path: path}, permission: p}
+	f := &builtinTokens{TokenFile: TokenFile{Path: path}, permission: p}
 	if _, err := f.Load(); err != nil {
 		return fmt.Errorf("%s token file: %w", p, err)
 	}

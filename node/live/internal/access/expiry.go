@@ -1,6 +1,6 @@
 package access
 
-import "github.com/tapedeck/tapedeck/internal/expiry"
+import "github.com/tapedeck/tapedeck/core/expiry"
 
 // ExpiringTokens lists the principals whose tokens need a replacement. Without authentication, none does.
 func (g *Guard) ExpiringTokens() expiry.Notices {

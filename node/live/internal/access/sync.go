@@ -9,7 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/node/live/internal/audit"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
@@ -92,7 +91,7 @@ func (g *Guard) maintainAuth() {
 				g.log.Warn("cannot reload a token file; its earlier tokens stay valid", "error", err)
 			}
 			if f.failing = err != nil; changed {
-				a.audit.Write(audit.Record{Event: audit.Change, Action: "ReloadTokenFile", Detail: f.Path})
+				a.audit.Write(AuditRecord{Event: AuditChange, Action: "ReloadTokenFile", Detail: f.Path})
 			}
 		}
 		a.closeInvalid()

@@ -11,7 +11,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
-	"github.com/tapedeck/tapedeck/node/live/internal/decoder"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
@@ -31,7 +30,7 @@ type Control struct {
 	// It also has each TailCharge.
 	Streams *Budget
 
-	Decoder *decoder.Decoder // of all stored batches
+	Decoder *Decoder // of all stored batches
 
 	bodies bodies
 	gate   gate
@@ -50,7 +49,7 @@ func New(b Budgets) *Control {
 		Conversions: newBudget(b.conversionBytes(), b.RequestBytes/16),
 		Logins:      newBudget(b.loginBytes, 0),
 		Streams:     newBudget(int64(b.Streams)*StreamBytes, 0),
-		Decoder:     decoder.New(int(b.DecoderBytes)),
+		Decoder:     NewDecoder(int(b.DecoderBytes)),
 		turns:       turns{lines: map[lineKey]*line{}},
 	}
 	c.bodies.control = c

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/ports"
+	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
 const root = "../../../.."

@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect/v2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 

@@ -17,7 +17,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/net/callnet"
-	"github.com/tapedeck/tapedeck/net/upgrade"
 	"github.com/tapedeck/tapedeck/node/live"
 )
 
@@ -43,7 +42,7 @@ func TestRevocationReachesOtherNodes(t *testing.T) {
 	alice, bob := c.caller(2, c.token("alice", "consume t"), ""), c.caller(1, c.token("bob", "consume t"), "")
 	conn := must(tls.Dial("tcp", alice.address, alice.tls))
 	defer func() { _ = conn.Close() }()
-	res, err := upgrade.Ask(conn, bufio.NewReader(conn), "https://"+alice.address+callnet.Path,
+	res, err := callnet.AskUpgrade(conn, bufio.NewReader(conn), "https://"+alice.address+callnet.Path,
 		"tapedeck-calls/1", alice.header)
 	if err != nil || res.StatusCode != http.StatusSwitchingProtocols || res.Body.Close() != nil {
 		t.Fatalf("upgrade: %v, %v", res, err)

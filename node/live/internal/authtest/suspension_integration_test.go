@@ -15,8 +15,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/disk/objectstore/filestore"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/capacity"
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/internal/capacity"
 )
 
 // Free disk space is measured more often the less there is: a disk that writes diskRate

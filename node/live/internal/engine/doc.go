@@ -32,7 +32,7 @@
 //     whole batches fit evenly into a 4 MiB pull.
 //
 // The other fast paths are explained in their packages: direct I/O and file reuse in disk/journal,
-// early writeback, syncfs and gradual deletion in disk/osdisk, batching under load in core/session,
+// early writeback, syncfs and gradual deletion in disk/osdisk, batching under load in internal/session,
 // TLS records in net/tlsnet, and timer slack in node/live/timers (TAPEDECK_TIMERS=exact disables it).
 //
 // # Where the CPU time goes

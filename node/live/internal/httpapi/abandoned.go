@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/node/live/internal/abandoned"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
 // socketKey is where the context of a request has its net.Conn.
@@ -34,7 +34,7 @@ func (s *Server) checkAbandoned(ctx context.Context) *model.Error {
 		return model.Errorf(model.DeadlineExceeded, "the request timed out before it started")
 	}
 	socket, hasSocket := ctx.Value(socketKey{}).(net.Conn)
-	if ctx.Err() != nil || (hasSocket && abandoned.HungUp(socket)) {
+	if ctx.Err() != nil || (hasSocket && connlimit.HungUp(socket)) {
 		return model.Errorf(model.Canceled, "the client canceled the request before it started")
 	}
 	return nil

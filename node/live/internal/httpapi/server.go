@@ -19,9 +19,9 @@ import (
 	"github.com/tapedeck/tapedeck/net/callnet"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
-	"github.com/tapedeck/tapedeck/node/live/internal/abandoned"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 	"github.com/tapedeck/tapedeck/node/live/internal/console"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
@@ -63,7 +63,7 @@ type Server struct {
 	guard   *access.Guard
 	control *admission.Control
 	metrics *metrics.Metrics
-	pauses  *abandoned.Pauses
+	pauses  *connlimit.Pauses
 
 	client    *connect.Server // Tapedeck's services
 	served    *served         // the list of routes
@@ -74,7 +74,7 @@ type Server struct {
 // New returns a server for the services of d and for its peers.
 func New(cfg Config, d *services.Dispatcher) *Server {
 	s := &Server{cfg: cfg, rpc: d, engine: d.Engine, guard: d.Guard, control: d.Control, metrics: d.Metrics,
-		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}, pauses: abandoned.NewPauses()}
+		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}, pauses: connlimit.NewPauses()}
 	s.client = connect.NewServer(s.observe)
 	d.Register(s.client)
 	s.Server = s.assemble()

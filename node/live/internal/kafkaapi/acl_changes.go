@@ -5,8 +5,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // Limits of a DeleteAcls request, in which each filter is compared with every rule.

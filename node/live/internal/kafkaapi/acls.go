@@ -9,8 +9,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // operations is a set of kmsg.ACLOperation, as the bit field that responses carry.

@@ -4,7 +4,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/node/live"
 )

@@ -1,5 +1,5 @@
 // Package kafkaapi serves the Kafka protocol by translating it into core/call requests.
-// docs/reference/kafka.md lists the differences from Kafka; internal/kafka maps records and errors.
+// docs/reference/kafka.md lists the differences from Kafka; core/kafka maps records and errors.
 //
 // To add an API, write a handler and add a line to the table in apis.go. A handler:
 //  1. reads and changes the cluster only through submit, which applies the caller's permissions and quotas;

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tapedeck/tapedeck/node/live/internal/abandoned"
+	"github.com/tapedeck/tapedeck/node/live/internal/connlimit"
 )
 
 // A connection whose reader waits is checked for its client's end at doubling intervals. At the shortest one,
@@ -12,7 +12,7 @@ import (
 const firstHangUpPoll, maxHangUpPoll = 20 * time.Millisecond, 320 * time.Millisecond
 
 // clientHasLeft reports whether the client has closed the connection, even if some of its data is still unread.
-func (c *conn) clientHasLeft() bool { return abandoned.HungUp(c.socket) }
+func (c *conn) clientHasLeft() bool { return connlimit.HungUp(c.socket) }
 
 // watchForHangUp cancels the running requests if the client leaves while the next request waits for its turn.
 // The reader does not see the end of the stream meanwhile, so they could take effect after the client has given up.

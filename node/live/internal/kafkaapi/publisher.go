@@ -5,8 +5,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/internal/kafkacodec"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"

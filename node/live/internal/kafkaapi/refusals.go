@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
+	"github.com/tapedeck/tapedeck/node/live/internal/services"
 )
 
 // This file records the errors that end a client. Most responses have no room for a message, and libraries often
@@ -46,7 +46,7 @@ func (r *request) noteGroupError(group string, topics []string, err *kafka.Error
 	if err == nil || !endsConsumer(err.Code) {
 		return
 	}
-	c := refusals.Cause{Reason: err.Message, Group: group, AboutGroup: true}
+	c := services.RefusalCause{Reason: err.Message, Group: group, AboutGroup: true}
 	if err.Code == kafka.TopicAuthorizationFailed {
 		// Readers may see the reason only if they may see its topic.
 		isNamed := func(topic string) bool { return strings.HasSuffix(denialOf(err), strconv.Quote(topic)) }
@@ -71,7 +71,7 @@ func denialOf(err *kafka.Error) string {
 func (r *request) noteTopicError(group, topic string, err *model.Error) {
 	isAboutGroup := err.Field == "group" || err.Reason == call.ReasonInconsistentProtocol
 	if isAboutGroup || isUnusable(err) || err.Code == model.PermissionDenied {
-		c := refusals.Cause{Reason: err.Message, Group: group, Topic: topic, AboutGroup: isAboutGroup}
+		c := services.RefusalCause{Reason: err.Message, Group: group, Topic: topic, AboutGroup: isAboutGroup}
 		r.server.node.RecordRefusal(r.ctx, c, true, r.clientInfo())
 	}
 }
@@ -102,6 +102,6 @@ func (r *request) noteTransactions() {
 		client.Principal = login.Principal
 	}
 	r.server.node.Refusals.Record("refused a transactional producer",
-		refusals.Cause{Reason: errTransactions.Message + ` (clients report "Transactional Id authorization failed", ` +
+		services.RefusalCause{Reason: errTransactions.Message + ` (clients report "Transactional Id authorization failed", ` +
 			"although no permission is missing)"}, client)
 }

@@ -3,7 +3,7 @@ package kafkaapi
 import (
 	"slices"
 
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 )
 
 // reservedTopics hold the state of Kafka's own brokers. Tapedeck keeps such state elsewhere, and a tool like Burrow

@@ -19,9 +19,7 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 	"github.com/tapedeck/tapedeck/node/live/internal/services"
-	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
 )
 
 // Config has the fields of live.KafkaConfig, which documents them.
@@ -41,8 +39,8 @@ type Server struct {
 	dataDir     string
 	names       topicNames
 
-	fetchSessions *fetchsession.Cache
-	shareSessions sharesession.Table
+	fetchSessions *FetchSessions
+	shareSessions ShareSessions
 	started       time.Time
 	workers       *workers
 	// unreservedReads limits the slow reads that may be loading a batch from a local disk.
@@ -66,7 +64,7 @@ func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credential
 	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
 	s.started = time.Now()
-	s.fetchSessions = fetchsession.NewCache(fetchsession.Usage{Sessions: maxFetchSessions,
+	s.fetchSessions = NewFetchSessions(FetchUsage{Sessions: maxFetchSessions,
 		Bytes: int(node.Control.Budgets.FetchSessionBytes)})
 	s.unreservedReads = make(chan struct{}, max(1, node.Control.Budgets.ResponseBytes/2/usualBatchBytes))
 	if onDisk, ok := files.(interface{ Dir() string }); ok {

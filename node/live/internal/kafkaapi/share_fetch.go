@@ -10,13 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
 )
 
 const (
@@ -42,7 +41,7 @@ const (
 type shareFetcher struct {
 	*request
 	calls    context.Context // ends shareCallTimeout after the deadline
-	session  *sharesession.Session
+	session  *ShareSession
 	topics   shareTopics
 	deadline time.Time
 	mayWait  bool
@@ -72,8 +71,8 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 	if refusal == nil {
 		f.session, refusal = r.shareSession(req.GroupID, req.MemberID, req.ShareSessionEpoch)
 	}
-	var fetched []sharesession.Topic
-	isFinal := req.ShareSessionEpoch == sharesession.FinalEpoch
+	var fetched []ShareTopic
+	isFinal := req.ShareSessionEpoch == FinalEpoch
 	if refusal == nil && !isFinal {
 		fetched, refusal = f.session.Update(changes)
 	}
@@ -106,12 +105,12 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 }
 
 // decode takes the request's partitions and acknowledgements, and returns the changes of its session.
-func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []sharesession.Change) {
+func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []ShareChange) {
 	at := map[uuid]int{}
-	changeOf := func(id uuid) *sharesession.Change {
+	changeOf := func(id uuid) *ShareChange {
 		if _, exists := at[id]; !exists {
 			at[id] = len(changes)
-			changes = append(changes, sharesession.Change{Topic: id})
+			changes = append(changes, ShareChange{Topic: id})
 		}
 		return &changes[at[id]]
 	}
@@ -136,7 +135,7 @@ func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []sharesessi
 func checkShareFetch(req *kmsg.ShareFetchRequest, topics *shareTopics) *kafka.Error {
 	hasLimits := req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0
 	switch {
-	case req.ShareSessionEpoch == sharesession.OpeningEpoch && topics.hasAcks():
+	case req.ShareSessionEpoch == ShareOpeningEpoch && topics.hasAcks():
 		return kafka.Errorf(kafka.InvalidRequest, "a request that opens a share session cannot acknowledge records")
 	case req.IsRenewAck && hasLimits:
 		return kafka.Errorf(kafka.InvalidRequest, "a request that renews locks cannot wait or fetch")
@@ -147,7 +146,7 @@ func checkShareFetch(req *kmsg.ShareFetchRequest, topics *shareTopics) *kafka.Er
 }
 
 // bindAll returns the session's topics that have a usable subscription, and reports the others.
-func (f *shareFetcher) bindAll(group string, topics []sharesession.Topic) (sources []shareSource) {
+func (f *shareFetcher) bindAll(group string, topics []ShareTopic) (sources []shareSource) {
 	refs := f.resolveTopics(len(topics), true, func(i int) (string, uuid) { return "", topics[i].ID })
 	bindings, errs := make([]*call.ShareBinding, len(topics)), make([]*model.Error, len(topics))
 	parallel(len(topics), func(i int) {

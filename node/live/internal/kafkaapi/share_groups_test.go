@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 )
 
 // Any node can serve a share fetch, so a client would keep a partition's former leader until it next reads the

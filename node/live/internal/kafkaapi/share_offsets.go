@@ -8,8 +8,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 // A share group's start offsets are the cursors of its subscriptions.

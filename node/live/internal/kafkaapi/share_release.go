@@ -10,9 +10,9 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 )
 
 // Clients drop their acknowledgements for a former leader, and with key order the keys of those records then wait until

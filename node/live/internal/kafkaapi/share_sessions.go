@@ -8,12 +8,11 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/internal/sharegroup"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/sharesession"
 )
 
 const (
@@ -24,8 +23,8 @@ const (
 )
 
 // shareSession returns the session of a ShareFetch or ShareAcknowledge request. Only the former may open one.
-func (r *request) shareSession(group, member *string, epoch int32) (*sharesession.Session, *kafka.Error) {
-	key := sharesession.Key{Group: orEmpty(group), Member: orEmpty(member)}
+func (r *request) shareSession(group, member *string, epoch int32) (*ShareSession, *kafka.Error) {
+	key := ShareSessionKey{Group: orEmpty(group), Member: orEmpty(member)}
 	if model.ValidateGroupName("group", key.Group) != nil || key.Member == "" || len(key.Member) > maxMemberIDBytes {
 		return nil, kafka.Errorf(kafka.InvalidRequest, "the request needs a valid group ID and member ID")
 	}
@@ -37,7 +36,7 @@ func (r *request) shareSession(group, member *string, epoch int32) (*sharesessio
 			return nil, groupError(err)
 		}
 	}
-	if epoch != sharesession.OpeningEpoch || r.header.key != kmsg.ShareFetch {
+	if epoch != ShareOpeningEpoch || r.header.key != kmsg.ShareFetch {
 		return r.server.shareSessions.Continue(key, epoch)
 	}
 	r.conn.firstShareSession.Do(func() { r.conn.leaveControl = r.server.node.Control.Enter() })
@@ -48,7 +47,7 @@ func (r *request) shareSession(group, member *string, epoch int32) (*sharesessio
 func (s *Server) monotonic() model.Mono { return model.Mono(time.Since(s.started)) }
 
 // closeShareSession releases a session's records. After a failure, their locks expire instead.
-func (r *request) closeShareSession(s *sharesession.Session, end sharegroup.End) {
+func (r *request) closeShareSession(s *ShareSession, end sharegroup.End) {
 	nacks := s.Close(r.server.monotonic(), end)
 	parallel(len(nacks), func(i int) { r.cleanUp(nacks[i]) })
 }

@@ -6,9 +6,8 @@ import (
 	"sync"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
-	"github.com/tapedeck/tapedeck/node/live/internal/fetchsession"
 )
 
 // uuid is a topic's ID in the Kafka protocol: its ID in the catalog, and then the cluster's. A restored topic
@@ -16,7 +15,7 @@ import (
 type uuid = [16]byte
 
 // The first versions with topic IDs in place of names.
-const produceByID, fetchByID, offsetsByID = 13, fetchsession.FirstVersionByID, 10
+const produceByID, fetchByID, offsetsByID = 13, FirstVersionByID, 10
 
 // maxCachedNames bounds topicNames, which would otherwise keep every deleted topic.
 const maxCachedNames = 1 << 16

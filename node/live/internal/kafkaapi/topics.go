@@ -5,8 +5,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/kafka"
 )
 
 var errAssignment = kafka.Errorf(kafka.InvalidReplicaAssignment,

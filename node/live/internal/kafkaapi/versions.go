@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tapedeck/tapedeck/internal/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka"
 )
 
 func (r *request) apiVersions(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {

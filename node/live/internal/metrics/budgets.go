@@ -2,11 +2,11 @@ package metrics
 
 import (
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // collectBudgets reports a node's memory and descriptor budgets and their use.
-func (m *Metrics) collectBudgets(to monitor.Sink) {
+func (m *Metrics) collectBudgets(to engine.Sink) {
 	c := m.sources.Control
 	b, conns := c.Budgets, c.Conns.Stats()
 	to.Gauge("tapedeck_requests_bytes",

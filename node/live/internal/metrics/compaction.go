@@ -4,14 +4,14 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/partition"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // maxCompactedTopics bounds the topics with series of their own. The rest count as "(other)".
 const maxCompactedTopics = 1000
 
 // compactions describes the partitions of compacted topics that this node leads.
-func compactions(to monitor.Sink, s *core.Shard) {
+func compactions(to engine.Sink, s *core.Shard) {
 	catalog, topics, running := s.Catalog(), map[string]call.CompactionStatus{}, 0.0
 	for _, id := range s.Replicas() {
 		p, ok := s.Replica(id).Machine().(*partition.Machine)
@@ -30,7 +30,7 @@ func compactions(to monitor.Sink, s *core.Shard) {
 			sum := topics[name]
 			topics[name] = call.CompactionStatus{Bytes: sum.Bytes + status.Bytes,
 				BacklogBytes: sum.BacklogBytes + status.BacklogBytes, StalledFor: max(sum.StalledFor, status.StalledFor)}
-			running += monitor.One(status.Running)
+			running += engine.One(status.Running)
 		}
 	}
 	to.Gauge("tapedeck_compactions_running", "Compaction passes in progress.")(running)

@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // deadLetterTopics describes the partitions of dead-letter topics that this node leads. Queries add up the nodes.
-func deadLetterTopics(to monitor.Sink, s *core.Shard) {
+func deadLetterTopics(to engine.Sink, s *core.Shard) {
 	waiting := to.Gauge("tapedeck_dead_letter_topic_waiting",
 		"Dead letters that wait for a redrive or dismissal.", "topic")
 	used := to.Gauge("tapedeck_dead_letter_topic_retention_used_ratio",

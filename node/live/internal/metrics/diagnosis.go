@@ -3,24 +3,24 @@ package metrics
 import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // reportCause has a series only for the current cause, which keeps their number independent of the number of causes.
-func reportCause(to monitor.Sink, ref string, d diagnosis.Diagnosis) {
+func reportCause(to engine.Sink, ref string, d diagnosis.Diagnosis) {
 	cause := to.Gauge("tapedeck_subscription_diagnosis", "Always 1; the label is the diagnosis's current cause.",
 		"subscription", "cause")
 	cause(1, ref, d.Cause.String())
 	alarm := to.Gauge("tapedeck_subscription_alarm", "1 while the current cause is an alarm, and otherwise 0.",
 		"subscription", "cause")
-	alarm(monitor.One(d.Alarm), ref, d.Cause.String())
+	alarm(engine.One(d.Alarm), ref, d.Cause.String())
 }
 
 // reportDiagnosis reports whether a subscription's work gets done.
-func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult, pushBlockedBy string) {
+func reportDiagnosis(to engine.Sink, r *call.GetSubscriptionResult, pushBlockedBy string) {
 	ref := r.Subscription.Ref()
 	reportCause(to, ref, diagnosis.WithPush(r, pushBlockedBy))
 
@@ -31,7 +31,7 @@ func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult, pushBlocked
 	paused := to.Gauge("tapedeck_subscription_paused_seconds", "Duration of the current pause, or 0.", "subscription")
 	paused(health.Pause.For.Seconds(), ref)
 	open := to.Gauge("tapedeck_subscription_breaker_open", "1 while the circuit breaker is open.", "subscription")
-	open(monitor.One(health.Breaker.State == call.BreakerOpen), ref)
+	open(engine.One(health.Breaker.State == call.BreakerOpen), ref)
 	letters := to.Counter("tapedeck_subscription_dead_letters_total", "Dead letters of a subscription.", "subscription")
 	letters(float64(health.DeadLetters), ref)
 	if r.Subscription.Settings.Automatic == model.On {
@@ -42,7 +42,7 @@ func reportDiagnosis(to monitor.Sink, r *call.GetSubscriptionResult, pushBlocked
 }
 
 // reportDeadLetters counts the dead letters that the node's coordinator replicas have completed as leaders.
-func reportDeadLetters(to monitor.Sink, s *core.Shard) {
+func reportDeadLetters(to engine.Sink, s *core.Shard) {
 	counts := map[string]uint64{}
 	add := func(cause string, n uint64) { counts[cause] += n }
 	new(subscription.Machine).EachDeadLetterCount(add) // a node without a coordinator reports zeros

@@ -9,11 +9,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // maxGroups bounds the consumer groups with metrics of their own. maxCursors bounds their partitions.
@@ -52,14 +51,14 @@ func (o *omittedGroups) add(g call.GroupSummary) {
 }
 
 // collectGroups reports the consumer groups that are coordinated here.
-func (m *Metrics) collectGroups(to monitor.Sink) {
+func (m *Metrics) collectGroups(to engine.Sink) {
 	ctx, cancel := context.WithTimeout(context.Background(), lagPatience)
 	defer cancel()
 	groups, used, ok := m.coordinatedGroups(ctx)
 	if !ok {
 		return
 	}
-	described, errs := grouplag.Describe(ctx, m.sources.Engine.Submit, groups[:min(len(groups), maxGroups)])
+	described, errs := DescribeGroup(ctx, m.sources.Engine.Submit, groups[:min(len(groups), maxGroups)])
 	var detailed []*call.GroupDescription
 	var omitted omittedGroups
 	partitions := 0
@@ -76,9 +75,9 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 			omitted.add(g)
 		}
 	}
-	_ = grouplag.Locate(ctx, m.sources.Engine.Submit, detailed) // the partitions have the errors
+	_ = LocateGroup(ctx, m.sources.Engine.Submit, detailed) // the partitions have the errors
 	// It has a timeout of its own. One slow partition can have used up ctx, which must not clear the other groups' alarms.
-	grouplag.Measure(m.sources.Engine.Context(), m.sources.Engine.Submit, detailed)
+	MeasureGroups(m.sources.Engine.Context(), m.sources.Engine.Submit, detailed)
 	for _, d := range detailed {
 		reportPartitions(to, d)
 		reportAlarm(to, d)
@@ -95,24 +94,24 @@ func (m *Metrics) collectGroups(to monitor.Sink) {
 		"Highest used share of the room for consumer groups, of a coordinator led here or of a principal.")(used)
 }
 
-func reportMembers(to monitor.Sink, d *call.GroupDescription) {
+func reportMembers(to engine.Sink, d *call.GroupDescription) {
 	to.Gauge("tapedeck_consumer_group_members", "Members of a consumer group.", "group")(float64(len(d.Members)), d.Name)
 	rebalancing := to.Gauge("tapedeck_consumer_group_rebalancing", "1 while a consumer group rebalances.", "group")
-	rebalancing(monitor.One(d.State.IsRebalancing()), d.Name)
+	rebalancing(engine.One(d.State.IsRebalancing()), d.Name)
 }
 
-func reportAlarm(to monitor.Sink, d *call.GroupDescription) {
+func reportAlarm(to engine.Sink, d *call.GroupDescription) {
 	found := diagnosis.OfGroup(d)
 	alarm := to.Gauge("tapedeck_consumer_group_alarm", "1 while the current cause is an alarm, and otherwise 0.",
 		"group", "cause")
-	alarm(monitor.One(found.Alarm), d.Name, found.Cause.String())
+	alarm(engine.One(found.Alarm), d.Name, found.Cause.String())
 }
 
-func reportRetention(to monitor.Sink, d *call.GroupDescription, catalog *monitor.Catalog) {
+func reportRetention(to engine.Sink, d *call.GroupDescription, catalog *engine.CatalogCopy) {
 	now, worst := time.Unix(0, int64(d.Health.Now)), map[string]float64{} // by topic
 	for p := range diagnosis.GroupPartitions(d) {
 		if settings, ok := catalog.SettingsOf(p.Topic, p.TopicID); ok {
-			worst[p.Topic] = max(worst[p.Topic], monitor.GroupRetentionUsed(settings, p, diagnosis.Waiting(p), now))
+			worst[p.Topic] = max(worst[p.Topic], engine.GroupRetentionUsed(settings, p, diagnosis.Waiting(p), now))
 		}
 	}
 	used := to.Gauge("tapedeck_consumer_group_retention_used_ratio",
@@ -122,7 +121,7 @@ func reportRetention(to monitor.Sink, d *call.GroupDescription, catalog *monitor
 	}
 }
 
-func reportPartitions(to monitor.Sink, d *call.GroupDescription) {
+func reportPartitions(to engine.Sink, d *call.GroupDescription) {
 	offset := to.Gauge("tapedeck_consumer_group_offset", "Committed offset.", "group", "topic", "partition")
 	lag := to.Gauge("tapedeck_consumer_group_lag", "Stored messages from the committed offset on.",
 		"group", "topic", "partition")

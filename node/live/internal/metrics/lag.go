@@ -7,8 +7,8 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // lagPatience is how long a scrape waits for partitions' leaders: what one without a
@@ -16,7 +16,7 @@ import (
 const lagPatience = 2 * time.Second
 
 // collectLags reports the subscriptions that are coordinated here.
-func (m *Metrics) collectLags(to monitor.Sink) {
+func (m *Metrics) collectLags(to engine.Sink) {
 	ctx, cancel := context.WithTimeout(context.Background(), lagPatience)
 	defer cancel()
 	subscriptions, ok := m.coordinated(ctx)
@@ -74,7 +74,7 @@ func (m *Metrics) coordinated(ctx context.Context) ([]scraped, bool) {
 	return list, true
 }
 
-func reportLags(to monitor.Sink, r *call.GetSubscriptionResult, now time.Time) {
+func reportLags(to engine.Sink, r *call.GetSubscriptionResult, now time.Time) {
 	lag := to.Gauge("tapedeck_subscription_lag", "Messages between the cursor and the high watermark.", perPartition...)
 	oldest := to.Gauge("tapedeck_subscription_oldest_unacked_seconds",
 		"Age of the oldest unacknowledged message, or 0 if there is none.", perPartition...)
@@ -96,16 +96,16 @@ func reportLags(to monitor.Sink, r *call.GetSubscriptionResult, now time.Time) {
 	}
 }
 
-func (m *Metrics) tellLag(to monitor.Sink, r *call.GetSubscriptionResult, now time.Time) {
+func (m *Metrics) tellLag(to engine.Sink, r *call.GetSubscriptionResult, now time.Time) {
 	ref, topic, stalled := r.Subscription.Ref(), r.Subscription.TopicName, 0.0
 	for _, d := range diagnosis.OfMembers(r) {
-		stalled += monitor.One(d.StalledFor() > 0)
+		stalled += engine.One(d.StalledFor() > 0)
 	}
 	to.Gauge("tapedeck_subscription_stalled_members",
 		"Live members whose diagnosis says that their work has stopped.", "subscription")(stalled, ref)
 	if settings, ok := m.monitor.Last().Catalog.TopicSettings(&r.Subscription); ok {
 		used := to.Gauge("tapedeck_subscription_retention_used_ratio",
 			"Share of the retention time or size that the backlog has reached, in the worst partition.", "subscription", "topic")
-		used(monitor.RetentionUsed(settings, r.Partitions, now), ref, topic)
+		used(engine.RetentionUsed(settings, r.Partitions, now), ref, topic)
 	}
 }

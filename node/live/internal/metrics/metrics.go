@@ -14,14 +14,13 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
 	"github.com/tapedeck/tapedeck/disk"
-	"github.com/tapedeck/tapedeck/internal/expiry"
 	"github.com/tapedeck/tapedeck/net/connectnet"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
 )
 
 // Metrics are one node's. Names begin with tapedeck_; times are in seconds.
@@ -41,7 +40,7 @@ type Metrics struct {
 	rackBytes    *prometheus.CounterVec
 
 	// Set by Watch:
-	monitor *monitor.Monitor
+	monitor *engine.Monitor
 	sources Sources
 
 	descriptions descriptions
@@ -113,7 +112,7 @@ type Sources struct {
 // Watch registers the metrics of a running node and starts to sample its health.
 func (m *Metrics) Watch(s Sources) {
 	m.sources = s
-	m.monitor = monitor.New(s.Log, time.Now())
+	m.monitor = engine.NewMonitor(s.Log, time.Now())
 	m.watch(m.collectQueues, m.collectLags, m.collectCursors, m.collectGroups, m.collectBudgets, m.collectHealth,
 		m.collectProcess, m.collectTokens)
 	m.watchShard(watermarks, loads, schedules, compactions, rebalanceMetrics, deadLetterTopics, m.reportUsage,
@@ -121,7 +120,7 @@ func (m *Metrics) Watch(s Sources) {
 	s.Engine.Go(m.runMonitor)
 }
 
-func (m *Metrics) watch(collectors ...monitor.Collector) {
+func (m *Metrics) watch(collectors ...engine.Collector) {
 	for _, c := range collectors {
 		m.Registerer.MustRegister(c)
 	}
@@ -129,9 +128,9 @@ func (m *Metrics) watch(collectors ...monitor.Collector) {
 
 // watchShard registers functions that run on the event loop at each scrape. Their metrics are
 // omitted if the loop does not respond within a second.
-func (m *Metrics) watchShard(readers ...func(monitor.Sink, *core.Shard)) {
+func (m *Metrics) watchShard(readers ...func(engine.Sink, *core.Shard)) {
 	for _, read := range readers {
-		m.watch(func(to monitor.Sink) {
+		m.watch(func(to engine.Sink) {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
 			var found []prometheus.Metric // the loop must not wait for the scrape
@@ -145,7 +144,7 @@ func (m *Metrics) watchShard(readers ...func(monitor.Sink, *core.Shard)) {
 	}
 }
 
-func (m *Metrics) collectQueues(to monitor.Sink) {
+func (m *Metrics) collectQueues(to engine.Sink) {
 	s, network := m.sources.Engine.Stats(), m.sources.Network
 	to.Gauge("tapedeck_shard_inbox_requests", "Requests queued for the core.")(float64(s.QueuedRequests))
 	to.Gauge("tapedeck_shard_inbox_packet_bytes",
@@ -168,7 +167,7 @@ func (m *Metrics) collectQueues(to monitor.Sink) {
 const maxWatermarks = 1000
 
 // watermarks describes the partitions that have a replica here.
-func watermarks(to monitor.Sink, s *core.Shard) {
+func watermarks(to engine.Sink, s *core.Shard) {
 	watermark := to.Gauge("tapedeck_high_watermark",
 		"Offset after the last message applied by this node's replica of a partition.", "topic", "partition")
 	catalog, count := s.Catalog(), 0
@@ -190,7 +189,7 @@ func topicName(catalog call.Catalog, id model.TopicID) string {
 }
 
 // loads describes what the shard counts.
-func loads(to monitor.Sink, s *core.Shard) {
+func loads(to engine.Sink, s *core.Shard) {
 	limited := to.Gauge("tapedeck_delivery_limited_partitions",
 		"Partitions in which a limit stops delivery, of the subscriptions that this node coordinates.", "limit")
 	limits, l, w := s.DeliveryLimits(), s.Load(), s.Work()
@@ -221,7 +220,7 @@ func loads(to monitor.Sink, s *core.Shard) {
 	recovery := s.Recovery()
 	to.Gauge("tapedeck_recovery_losses",
 		"Groups that were recovered from one replica, until the record is cleared.")(float64(recovery.RecoveredGroups()))
-	accessSuspended := monitor.One(call.PolicyOf(s.Catalog()).Suspended)
+	accessSuspended := engine.One(call.PolicyOf(s.Catalog()).Suspended)
 	to.Gauge("tapedeck_access_suspended", "1 while a recovery has suspended all tokens and rules.")(accessSuspended)
 	to.Gauge("tapedeck_cluster_version", "The cluster version; 0 until the node has joined.")(float64(l.ClusterVersion))
 	to.Gauge("tapedeck_cluster_version_supported",
@@ -234,14 +233,14 @@ func loads(to monitor.Sink, s *core.Shard) {
 	reportDeadLetters(to, s)
 	reportProducers(to, &l)
 	reportGroupLosses(to, s)
-	to.Gauge("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.")(monitor.One(l.DiskLow))
+	to.Gauge("tapedeck_disk_low", "1 while free disk space is too low to accept publishes.")(engine.One(l.DiskLow))
 	to.Gauge("tapedeck_disk_hangs",
-		"1 while the disk is stalled and the node avoids leadership.")(monitor.One(l.DiskHangs))
+		"1 while the disk is stalled and the node avoids leadership.")(engine.One(l.DiskHangs))
 	to.Gauge("tapedeck_clock_untrusted",
 		"1 while the system clock has stepped or differs from the other nodes', which pauses retention by time.")(
-		monitor.One(l.ClockUntrusted))
+		engine.One(l.ClockUntrusted))
 	to.Gauge("tapedeck_node_unfit",
-		"1 while the node cannot use the cluster's object store and avoids leadership.")(monitor.One(l.Unfit))
+		"1 while the node cannot use the cluster's object store and avoids leadership.")(engine.One(l.Unfit))
 	to.Gauge("tapedeck_compute_jobs_waiting",
 		"Filter, decompression and encoding jobs, and postponed reads, that wait for a worker.")(float64(w.Waiting))
 	to.Counter("tapedeck_compute_jobs_total", "Jobs passed to compute workers.")(float64(w.Started))

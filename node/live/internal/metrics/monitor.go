@@ -9,7 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/internal/release"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 func (m *Metrics) sample(ctx context.Context) bool {
 	s := m.monitor.Last()
 	ok := m.sources.Engine.Inspect(ctx, func(shard *core.Shard) {
-		s.Health, s.Time, s.Catalog = shard.Health(), time.Now(), monitor.CopyCatalog(shard.Catalog(), s.Catalog)
+		s.Health, s.Time, s.Catalog = shard.Health(), time.Now(), engine.CopyCatalog(shard.Catalog(), s.Catalog)
 		if shard.Catalog() != nil && s.MetadataLeader != "" {
 			m.sources.OnCatalog(shard.Catalog())
 		}
@@ -54,7 +54,7 @@ func (m *Metrics) runMonitor() {
 }
 
 // collectHealth omits the monitor's metrics if they would be stale.
-func (m *Metrics) collectHealth(to monitor.Sink) {
+func (m *Metrics) collectHealth(to engine.Sink) {
 	ctx, cancel := context.WithTimeout(m.sources.Engine.Context(), lagPatience)
 	defer cancel()
 	if m.sample(ctx) {
@@ -63,7 +63,7 @@ func (m *Metrics) collectHealth(to monitor.Sink) {
 }
 
 // collectProcess reports the version and free disk space.
-func (m *Metrics) collectProcess(to monitor.Sink) {
+func (m *Metrics) collectProcess(to engine.Sink) {
 	info, _ := debug.ReadBuildInfo()
 	build := to.Gauge("tapedeck_build_info", "Always 1; the labels identify the binary.", "version", "commit", "goversion")
 	build(1, release.Number, release.Commit(info), runtime.Version())

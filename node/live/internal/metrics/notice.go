@@ -8,14 +8,14 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/internal/capacity"
-	"github.com/tapedeck/tapedeck/internal/expiry"
+	"github.com/tapedeck/tapedeck/core/capacity"
+	"github.com/tapedeck/tapedeck/core/expiry"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // reportUsage reports how full each limit is, and the subscriptions that expire soon. It runs on the event loop.
-func (m *Metrics) reportUsage(to monitor.Sink, s *core.Shard) {
+func (m *Metrics) reportUsage(to engine.Sink, s *core.Shard) {
 	var usage capacity.Usage
 	var expiring expiry.Notices
 	core.NoteUsage(s, &usage, &expiring)
@@ -57,11 +57,11 @@ func noteMemory(usage *capacity.Usage) {
 	usage.Note(capacity.Memory, "", int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64()))
 }
 
-func (m *Metrics) collectTokens(to monitor.Sink) {
+func (m *Metrics) collectTokens(to engine.Sink) {
 	reportExpiring(to, expiry.Token, m.sources.ExpiringTokens())
 }
 
-func reportExpiring(to monitor.Sink, kind expiry.Kind, notices expiry.Notices) {
+func reportExpiring(to engine.Sink, kind expiry.Kind, notices expiry.Notices) {
 	left := to.Gauge("tapedeck_expires_in_seconds",
 		"Time left to a token, client certificate or unused subscription that expires soon.", "kind", "name")
 	for _, n := range notices {

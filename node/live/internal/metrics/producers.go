@@ -2,11 +2,11 @@ package metrics
 
 import (
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // reportProducers reports what the catalog and the node's partitions keep of producers.
-func reportProducers(to monitor.Sink, l *core.Load) {
+func reportProducers(to engine.Sink, l *core.Load) {
 	names := to.Gauge("tapedeck_producer_names",
 		"Producer names in the catalog: chosen by applications, or random ones of clients before 0.7.0.", "kind")
 	names(float64(l.ProducerNames.Chosen), "chosen")

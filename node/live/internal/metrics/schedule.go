@@ -2,14 +2,14 @@ package metrics
 
 import (
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // maxScheduleTopics bounds the topics whose scheduled messages are described one by one.
 const maxScheduleTopics = 1000
 
 // schedules describes the scheduled messages that this node releases.
-func schedules(to monitor.Sink, s *core.Shard) {
+func schedules(to engine.Sink, s *core.Shard) {
 	pending := to.Gauge("tapedeck_scheduled_pending",
 		"Scheduled messages that are neither released nor canceled.", "topic")
 	pendingBytes := to.Gauge("tapedeck_scheduled_pending_bytes", "Size of the pending scheduled messages.", "topic")

@@ -8,7 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // maxCursors bounds the partitions of subscriptions described one by one in metrics.
@@ -34,7 +34,7 @@ func coordinatedViews(s *core.Shard) (views []coordinatedView) {
 
 // collectCursors describes each subscription that is coordinated here. A cursor lags behind
 // tapedeck_high_watermark, which the nodes with a replica of the partition tell.
-func (m *Metrics) collectCursors(to monitor.Sink) {
+func (m *Metrics) collectCursors(to engine.Sink) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	// The event loop only copies the state, because making thousands of series would delay it.
@@ -62,7 +62,7 @@ func (m *Metrics) collectCursors(to monitor.Sink) {
 				cursor(float64(p.Cursor), v.Ref, v.topic, fmt.Sprint(i))
 				ahead(float64(p.Acked), v.Ref, v.topic, fmt.Sprint(i))
 			}
-			owners += monitor.One(p.Owner != "")
+			owners += engine.One(p.Owner != "")
 		}
 		for _, member := range v.Members {
 			leases += float64(member.Leased)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/disk/objectstore"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // meteredStore measures the requests to an object store.
@@ -80,7 +80,7 @@ func (s meteredStore) Delete(key string) error {
 	return s.observe("delete", start, 0, s.Store.Delete(key))
 }
 
-func tierMetrics(to monitor.Sink, shard *core.Shard) {
+func tierMetrics(to engine.Sink, shard *core.Shard) {
 	s := shard.Tier()
 	if !s.InUse {
 		return
@@ -90,7 +90,7 @@ func tierMetrics(to monitor.Sink, shard *core.Shard) {
 	age(s.MessagesAge.Seconds(), "messages")
 	age(s.CursorsAge.Seconds(), "cursors")
 	age(s.CatalogAge.Seconds(), "catalog")
-	to.Gauge("tapedeck_object_store_up", "1 while the node can read and write the object store.")(monitor.One(s.Available))
+	to.Gauge("tapedeck_object_store_up", "1 while the node can read and write the object store.")(engine.One(s.Available))
 	to.Gauge("tapedeck_tier_cache_bytes", "Memory used for downloads from the object store.")(float64(s.CacheBytes))
 	to.Counter("tapedeck_tier_cache_hits_total", "Indexes and blocks found in the cache.")(float64(s.CacheHits))
 	to.Counter("tapedeck_tier_cache_misses_total",

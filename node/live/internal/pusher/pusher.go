@@ -15,7 +15,6 @@ import (
 	"github.com/tapedeck/tapedeck/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
-	"github.com/tapedeck/tapedeck/node/live/internal/webhook"
 )
 
 // scanInterval is how soon the workers follow a change of settings or leadership.
@@ -95,7 +94,7 @@ func (p *Pusher) CheckURL(endpoint model.PushURL) *model.Error {
 	if err := (model.Push{URL: endpoint}).Validate(); err != nil {
 		return err
 	}
-	switch u, err := webhook.ParseURL(endpoint); {
+	switch u, err := ParseURL(endpoint); {
 	case err != nil:
 		return model.Invalid("push.url", "%v", err)
 	case !p.enabled():

@@ -9,10 +9,9 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/push"
+	"github.com/tapedeck/tapedeck/core/push"
 	"github.com/tapedeck/tapedeck/internal/release"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
-	"github.com/tapedeck/tapedeck/node/live/internal/webhook"
 )
 
 const (
@@ -43,7 +42,7 @@ type runner struct {
 
 	// The remaining fields belong to run.
 	worker       *push.Worker
-	sender       *webhook.Sender
+	sender       *WebhookSender
 	done         chan func() // completions, to be run on the worker
 	pending      int
 	turn         turn
@@ -61,7 +60,7 @@ func (r *runner) run(ctx context.Context, cluster string) {
 	r.worker = push.New(r.sub, member, r.cfg.Control.Decoder.Unpack)
 	r.worker.Client.Version = "tapedeck-push/" + release.Number
 	r.worker.SetLimits(r.share.connections, r.share.bytes)
-	sender, err := webhook.New(webhook.Config{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
+	sender, err := NewWebhookSender(WebhookConfig{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
 		Connections: r.share.connections, Dial: r.cfg.Dialer.DialContext})
 	r.mu.Lock()
 	if r.began = time.Now(); err != nil {

@@ -10,8 +10,8 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/push"
-	"github.com/tapedeck/tapedeck/node/live/internal/monitor"
+	"github.com/tapedeck/tapedeck/core/push"
+	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )
 
 // restoredText explains the state of a subscription that was restored from a backup.
@@ -79,7 +79,7 @@ func (p *Pusher) describe(s *model.Subscription) (*tapedeckv1.PushStatus, push.S
 }
 
 // Collect reports the metrics of push delivery.
-func (p *Pusher) Collect(to monitor.Sink) {
+func (p *Pusher) Collect(to engine.Sink) {
 	to.Gauge("tapedeck_push_allowlist_checksum", "Checksum of --push-allow, or 0 if push is off.")(
 		float64(crc32.ChecksumIEEE([]byte(strings.Join(p.Allowlist(), ",")))))
 	to.Gauge("tapedeck_push_waiting", "Push subscriptions that wait for a connection or for memory.")(
@@ -98,6 +98,6 @@ func (p *Pusher) Collect(to monitor.Sink) {
 			requests(float64(status.Requests[result]), s.Ref(), name)
 		}
 		inFlight(float64(status.InFlight), s.Ref())
-		stopped(monitor.One(status.Paused || described.GetState() == tapedeckv1.PushState_PUSH_STATE_BLOCKED), s.Ref())
+		stopped(engine.One(status.Paused || described.GetState() == tapedeckv1.PushState_PUSH_STATE_BLOCKED), s.Ref())
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 	"github.com/tapedeck/tapedeck/node/live/internal/peers"
 	"github.com/tapedeck/tapedeck/node/live/internal/pusher"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 )
 
 // Dispatcher passes the requests of all client APIs to the shard and converts its errors. Its fields
@@ -30,14 +29,14 @@ type Dispatcher struct {
 	Metrics   *metrics.Metrics
 	Push      *pusher.Pusher
 	Log       *slog.Logger
-	Refusals  *refusals.Log
+	Refusals  *RefusalLog
 	// ServesPubSub says that the node has an adapter.
 	ServesPubSub bool
 	// The fields of live.Config with these names; both may be nil:
 	ObjectStore objectstore.Store
 	Intercept   Interceptor
 
-	peerRefusals refusals.Peers
+	peerRefusals RefusalPeers
 }
 
 type (

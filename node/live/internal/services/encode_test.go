@@ -48,16 +48,10 @@ func TestADelayOfNothingIsGiven(t *testing.T) {
 }
 
 func TestRelayRecognizesAnotherCluster(t *testing.T) {
-	view := func(id string, disk uint64) *tapedeckv1.GetClusterResponse {
-		return &tapedeckv1.GetClusterResponse{
-			ClusterId: id, Nodes: []*tapedeckv1.NodeInfo{{Disk: disk}}, Groups: []*tapedeckv1.GroupInfo{{}},
-		}
-	}
-	for peer, want := range map[*tapedeckv1.GetClusterResponse]bool{
-		view("a", 2): false, view("b", 1): true, view("", 1): false, view("", 2): true, {}: false,
-	} {
-		if got := differentClusters(view("a", 1), peer); got != want {
-			t.Errorf("%v: got %v, want %v", peer, got, want)
+	own := &tapedeckv1.GetClusterResponse{ClusterId: "a"}
+	for peer, want := range map[string]bool{"a": false, "b": true, "": false} {
+		if got := differentClusters(own, &tapedeckv1.GetClusterResponse{ClusterId: peer}); got != want {
+			t.Errorf("cluster %q: got %v, want %v", peer, got, want)
 		}
 	}
 }

@@ -8,10 +8,9 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/node/live/internal/grouplag"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
+	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 )
 
 const maxGroupPage = 100
@@ -34,17 +33,17 @@ func (s groupService) ListGroups(
 	if len(page) > int(size) {
 		page, out.NextPageToken = page[:size], page[size-1].Name
 	}
-	described, errs := grouplag.Describe(ctx, s.dispatcher.Call, page)
+	described, errs := metrics.DescribeGroup(ctx, s.dispatcher.Call, page)
 	for _, err := range errs {
 		if err != nil && err.Code != model.NotFound {
 			return nil, s.dispatcher.WireError(err)
 		}
 	}
 	described = slices.DeleteFunc(described, func(d *call.GroupDescription) bool { return d == nil })
-	if err := grouplag.Locate(ctx, s.dispatcher.Call, described); err != nil {
+	if err := metrics.LocateGroup(ctx, s.dispatcher.Call, described); err != nil {
 		return nil, s.dispatcher.WireError(err)
 	}
-	grouplag.Measure(ctx, s.dispatcher.Call, described)
+	metrics.MeasureGroups(ctx, s.dispatcher.Call, described)
 	for _, d := range described {
 		out.Groups = append(out.Groups, s.describeGroup(ctx, d).GetGroup())
 	}
@@ -63,7 +62,7 @@ func (s groupService) GetGroup(ctx context.Context, req *tapedeckv1.GetGroupRequ
 		return nil, s.dispatcher.WireError(s.explainMissing(ctx, req.GetGroup(), err))
 	}
 	d := result.(*call.GroupDescription)
-	grouplag.Measure(ctx, s.dispatcher.Call, []*call.GroupDescription{d})
+	metrics.MeasureGroups(ctx, s.dispatcher.Call, []*call.GroupDescription{d})
 	return s.describeGroup(ctx, d), nil
 }
 
@@ -86,8 +85,8 @@ func (s groupService) describeGroup(ctx context.Context, d *call.GroupDescriptio
 		found = diagnosis.OfShareGroup(d, s.shareSubscriptions(ctx, d))
 	}
 	all := s.dispatcher.allRefusals(ctx)
-	found = withThrottle(found, refusals.ThrottlesOfGroup(all, d))
-	list, newest := s.dispatcher.visibleRefusals(ctx, refusals.OfGroup(all, d.Name))
+	found = withThrottle(found, ThrottlesOfGroup(all, d))
+	list, newest := s.dispatcher.visibleRefusals(ctx, RefusalsOfGroup(all, d.Name))
 	if newest != nil {
 		found = newest.AmendGroup(found, d)
 	}

@@ -14,9 +14,9 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
-	"github.com/tapedeck/tapedeck/internal/pushsecret"
+	"github.com/tapedeck/tapedeck/internal/egress"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 )
 
@@ -50,7 +50,7 @@ func fromPush(id model.SubscriptionID, p model.Push) *tapedeckv1.PushSettings {
 	}
 	return &tapedeckv1.PushSettings{Url: string(p.URL), Format: tapedeckv1.PushFormat(p.Format),
 		Concurrency: p.Concurrency, Signed: p.Secret != "", Principal: p.Principal,
-		SigningSecretDigest: pushsecret.Digest(id, p.Secret), Restored: &p.Restored}
+		SigningSecretDigest: egress.SecretDigest(id, p.Secret), Restored: &p.Restored}
 }
 
 // checkPush refuses a call that sets an endpoint which this node would not post to. A caller that

@@ -10,10 +10,9 @@ import (
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 )
 
 // refusalsTimeout is how long a description waits for the other nodes' refusals.
@@ -21,7 +20,7 @@ const refusalsTimeout = time.Second
 
 // RecordRefusal notes an error that ends the consumer of ctx. It finds the subscription by the cause's Pub/Sub name,
 // or for a share consumer by its group and topic.
-func (d *Dispatcher) RecordRefusal(ctx context.Context, c refusals.Cause, isShare bool, client call.ClientInfo) {
+func (d *Dispatcher) RecordRefusal(ctx context.Context, c RefusalCause, isShare bool, client call.ClientInfo) {
 	found := make(chan string, 1)
 	if d.Engine.Inspect(d.Engine.Context(), func(shard *core.Shard) { found <- refusedAt(shard.Catalog(), c, isShare) }) {
 		c.Subscription = <-found
@@ -33,7 +32,7 @@ func (d *Dispatcher) RecordRefusal(ctx context.Context, c refusals.Cause, isShar
 }
 
 // refusedAt returns the reference of a refused consumer's subscription, or "". The catalog may be nil.
-func refusedAt(catalog call.Catalog, c refusals.Cause, isShare bool) string {
+func refusedAt(catalog call.Catalog, c RefusalCause, isShare bool) string {
 	if catalog == nil {
 		return ""
 	}
@@ -129,9 +128,9 @@ func (d *Dispatcher) visibleRefusals(ctx context.Context, selected []*tapedeckv1
 		return nil, nil
 	}
 	rules, _ := d.Rules(ctx) // without any, the caller sees least
-	refusals.Redact(selected, rules)
+	RedactRefusals(selected, rules)
 	newest := &diagnosis.Refusal{Reason: selected[0].GetReason(), Age: selected[0].GetAge().AsDuration()}
-	if refusals.IsForUnknownName(selected[0]) {
+	if IsForUnknownName(selected[0]) {
 		newest.UnknownName = selected[0].GetPubsubName()
 	}
 	return selected, newest
@@ -142,8 +141,8 @@ func (d *Dispatcher) describeRefusals(
 	ctx context.Context, r *call.GetSubscriptionResult, out *tapedeckv1.GetSubscriptionResponse,
 ) {
 	all := d.allRefusals(ctx)
-	list, newest := d.visibleRefusals(ctx, refusals.OfSubscription(all, &r.Subscription))
-	throttles := refusals.ThrottlesOfSubscription(all, r.Subscription.Ref())
+	list, newest := d.visibleRefusals(ctx, RefusalsOfSubscription(all, &r.Subscription))
+	throttles := ThrottlesOfSubscription(all, r.Subscription.Ref())
 	if newest == nil && len(throttles) == 0 {
 		return
 	}
@@ -158,5 +157,5 @@ func (d *Dispatcher) describeRefusals(
 // groupRefusals is visibleRefusals for a group that the caller may see. It need not exist.
 func (d *Dispatcher) groupRefusals(ctx context.Context, group string,
 ) ([]*tapedeckv1.ConsumerRefusal, *diagnosis.Refusal) {
-	return d.visibleRefusals(ctx, refusals.OfGroup(d.allRefusals(ctx), group))
+	return d.visibleRefusals(ctx, RefusalsOfGroup(d.allRefusals(ctx), group))
 }

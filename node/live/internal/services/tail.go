@@ -14,7 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/tail"
+	"github.com/tapedeck/tapedeck/core/tail"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"

@@ -9,7 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/tail"
+	"github.com/tapedeck/tapedeck/core/tail"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
 	"github.com/tapedeck/tapedeck/node/live/internal/engine"
 )

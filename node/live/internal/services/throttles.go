@@ -5,10 +5,9 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/diagnosis"
 	"github.com/tapedeck/tapedeck/node/live/internal/access"
-	"github.com/tapedeck/tapedeck/node/live/internal/refusals"
 )
 
 // This file reports the clients that a quota holds back. Only the nodes that they call know that.
@@ -17,7 +16,7 @@ import (
 const consumeQuota = "consume_quota"
 
 func (d *Dispatcher) recordThrottle(ctx context.Context, c call.Client, err *model.Error) {
-	cause := refusals.Cause{Reason: err.Message, Throttled: true}
+	cause := RefusalCause{Reason: err.Message, Throttled: true}
 	switch c := c.(type) {
 	case *call.Pull:
 		cause.Subscription = c.Subscription
@@ -34,7 +33,7 @@ func (d *Dispatcher) recordThrottle(ctx context.Context, c call.Client, err *mod
 // RecordPublishThrottle logs whose publishes a quota refuses, which the metrics do not say. The guard calls it, because
 // it refuses large requests and Kafka's before they reach the dispatcher.
 func (d *Dispatcher) RecordPublishThrottle(client call.ClientInfo, err *model.Error) {
-	d.Refusals.Record("throttled a publisher", refusals.Cause{Reason: err.Message, Throttled: true}, client)
+	d.Refusals.Record("throttled a publisher", RefusalCause{Reason: err.Message, Throttled: true}, client)
 }
 
 // withThrottle amends a diagnosis with the newest of its consumers' throttled reads.

@@ -35,7 +35,7 @@ function takeItems(attributes: Map<string, string>): string[] {
 
 /**
  * Returns the headers that a Kafka client sees, in their order, or undefined if they are just the attributes.
- * internal/kafka/message.go defines the encoding.
+ * core/kafka/message.go defines the encoding.
  */
 export function kafkaHeaders(attributes: Record<string, string>): Header[] | undefined {
   const rest = new Map(Object.entries(attributes));

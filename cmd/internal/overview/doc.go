@@ -1,2 +1,0 @@
-// Package overview arranges the help of tapedeck and tapedeck-sim: examples, and commands and flags in groups.
-package overview

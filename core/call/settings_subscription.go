@@ -1,0 +1,110 @@
+package call
+
+import (
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/filter"
+	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
+)
+
+type subscriptionSetting[V comparable] = setting[model.SubscriptionSettings, V]
+
+const (
+	minTimeout, maxTimeout = time.Second, 10 * time.Minute
+	minBackoff, maxBackoff = time.Millisecond, time.Hour
+	maxAttempts            = 1000
+	maxInFlight            = 1_000_000
+	maxStuckAfter          = 7 * 24 * time.Hour
+	maxBacklogWait         = 365 * 24 * time.Hour
+)
+
+// SubscriptionSettings has a row for every field of model.SubscriptionSettings except Mode and KeyOrdered, which
+// never change, and Push, whose parts depend on each other.
+var SubscriptionSettings = SettingsTable[model.SubscriptionSettings]{[]settingsRow[model.SubscriptionSettings]{
+	subscriptionSetting[time.Duration]{name: "ack_deadline",
+		check: between(minTimeout, maxTimeout), byDefault: model.DefaultAckDeadline,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.AckDeadline }},
+	subscriptionSetting[time.Duration]{name: "session_timeout",
+		check: between(minTimeout, maxTimeout), byDefault: model.DefaultSessionTimeout,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.SessionTimeout }},
+	subscriptionSetting[uint32]{name: "max_delivery_attempts", check: atMost(maxAttempts), reset: model.Unlimited,
+		field: func(s *model.SubscriptionSettings) *uint32 { return &s.MaxAttempts }},
+	subscriptionSetting[string]{name: "dead_letter_topic", check: model.ValidateTopicName,
+		field: func(s *model.SubscriptionSettings) *string { return &s.DeadLetterTopic }},
+	subscriptionSetting[time.Duration]{name: "min_backoff", check: between(minBackoff, maxBackoff),
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MinBackoff }},
+	subscriptionSetting[time.Duration]{name: "max_backoff", check: between(minBackoff, maxBackoff),
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MaxBackoff }},
+	subscriptionSetting[uint32]{name: "max_in_flight_per_member", check: atMost(maxInFlight), reset: model.Unlimited,
+		field: func(s *model.SubscriptionSettings) *uint32 { return &s.MaxInFlightMember }},
+	subscriptionSetting[uint32]{name: "max_in_flight", check: atMost(maxInFlight), reset: model.Unlimited,
+		field: func(s *model.SubscriptionSettings) *uint32 { return &s.MaxInFlight }},
+	subscriptionSetting[string]{name: "filter", check: checkFilter, verb: "%q",
+		field: func(s *model.SubscriptionSettings) *string { return &s.Filter }},
+	subscriptionSetting[time.Duration]{name: "expire_when_unused_in",
+		check: between(minTimeout, model.NeverExpires), reset: model.NeverExpires,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.ExpireWhenUnusedIn }},
+	subscriptionSetting[model.Toggle]{name: "circuit_breaker", check: checkToggle, reset: model.Off, optional: true,
+		tag: FirstSettingTag, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.CircuitBreaker }},
+	subscriptionSetting[time.Duration]{name: "stuck_after", check: between(minTimeout, maxStuckAfter), optional: true,
+		tag: FirstSettingTag + 1, since: compat.V6, code: (*wire.Codec).Duration,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.StuckAfter }},
+	subscriptionSetting[model.Toggle]{name: "exactly_once_delivery", check: checkToggle, reset: model.Off, optional: true,
+		tag: FirstSettingTag + 2, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.ExactlyOnce }},
+	subscriptionSetting[string]{name: "share_group", check: model.ValidateGroupName, verb: "%q", optional: true,
+		tag: FirstSettingTag + 3, since: compat.V6, code: wire.String[string],
+		field: func(s *model.SubscriptionSettings) *string { return &s.ShareGroup }},
+	subscriptionSetting[model.Toggle]{name: "created_by_share_group", check: checkToggle, optional: true,
+		tag: FirstSettingTag + 4, since: compat.V6, code: wire.Uint[model.Toggle],
+		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.Automatic }},
+	subscriptionSetting[string]{name: "pubsub_name", check: checkPubSubName, verb: "%q", reset: model.NoName,
+		optional: true, tag: FirstSettingTag + 5, since: compat.V7, code: wire.String[string],
+		field: func(s *model.SubscriptionSettings) *string { return &s.PubSubName }},
+	subscriptionSetting[string]{name: "declared_share_group", check: model.ValidateGroupName, verb: "%q",
+		reset: model.NoName, optional: true, tag: FirstSettingTag + 6, since: compat.V7, code: wire.String[string],
+		field: func(s *model.SubscriptionSettings) *string { return &s.DeclaredGroup }},
+	subscriptionSetting[time.Duration]{name: "max_backlog_wait", check: between(minTimeout, maxBacklogWait),
+		reset: model.NeverExpires, optional: true, tag: FirstSettingTag + 7, since: compat.V7, code: (*wire.Codec).Duration,
+		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MaxBacklogWait }},
+}}
+
+func checkPubSubName(name, value string) *model.Error {
+	_, _, err := model.ParsePubSubName(name, value, "subscriptions")
+	return err
+}
+
+func checkToggle(name string, t model.Toggle) *model.Error {
+	if t != model.On {
+		return model.Invalid(name, "is %d; use on or off", uint8(t))
+	}
+	return nil
+}
+
+func between(least, most time.Duration) func(string, time.Duration) *model.Error {
+	return func(name string, d time.Duration) *model.Error {
+		if d < least || d > most {
+			return model.Invalid(name, "%v is outside the range %v to %v; omit it for the default", d, least, most)
+		}
+		return nil
+	}
+}
+
+func atMost(most uint32) func(string, uint32) *model.Error {
+	return func(name string, n uint32) *model.Error {
+		if n > most {
+			return model.Invalid(name, "%d exceeds the maximum of %d", n, most)
+		}
+		return nil
+	}
+}
+
+func checkFilter(name, expression string) *model.Error {
+	if _, err := filter.Parse(expression); err != nil {
+		return model.Invalid(name, "%v", err)
+	}
+	return nil
+}

@@ -1,3 +1,0 @@
-// Package sorted changes sorted slices in place. It finds elements by binary search and moves the
-// others as blocks, so a change neither allocates nor visits them.
-package sorted

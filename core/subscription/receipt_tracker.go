@@ -1,0 +1,195 @@
+package subscription
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// ShortLease is the shortest extension that Google's libraries ask for. A client that cannot reach a node for that
+	// long would lose the messages that it has read, too.
+	ShortLease = 10 * time.Second
+	// minUnreadTime is how long a stream can renew the leases of a client that extends, and now does nothing. It is the
+	// deadline with which most of Google's libraries open a stream.
+	minUnreadTime = time.Minute
+
+	// A new client is observed for the time that its first delivery needs at slowLinkRate, within bounds.
+	minObservation = 2 * time.Second
+	slowLinkRate   = 32 << 10 // bytes per second
+
+	// The send window is minWindowBytes, plus what the client can read in windowTime. The buffers of sockets and proxies
+	// would take megabytes. On a slow link, the responses to acks and extensions would wait behind those. Python's
+	// library sends no further request meanwhile, so the leases of messages that it has read would expire.
+	minWindowBytes = 64 << 10
+	windowTime     = time.Second
+	// A client that answers within promptAnswer has not been limited by its link: Google's libraries collect their
+	// extensions for 100 ms. Its rate then counts promptGain times, so that a burst needs few round trips.
+	promptAnswer = 250 * time.Millisecond
+	promptGain   = 3
+	// maxUnreadAge closes the window of a client that is frozen, full or stopping, so that others get the new messages.
+	maxUnreadAge = 3 * time.Second
+	// maxLosses in a row close it too. Go's library opens a new stream twice a minute while it is stopping, and reads
+	// none of them. Each would use an attempt of the same messages. A single loss can be a node's restart.
+	maxLosses = 2
+)
+
+// ReceiptTracker is what one client has shown. The zero value is a new client.
+type ReceiptTracker struct {
+	extends     bool
+	firstSentAt model.Mono    // 0: never
+	observation time.Duration // from then on
+	losses      int           // since the client last read a delivery
+
+	unread   []receiptDelivery // in ascending order
+	lastRead receiptDelivery
+
+	sentBytes uint64
+	readBytes uint64 // including those that were forgotten
+
+	bytesPerSecond float64 // the highest recent rate of reading
+	measuredAt     model.Mono
+}
+
+type receiptDelivery struct {
+	number    uint64
+	sentAt    model.Mono
+	sentBytes uint64 // of the Tracker, with this delivery
+	readBytes uint64 // of the Tracker, when this one was sent
+	// firstUnreadAt is when the first byte after readBytes was sent.
+	firstUnreadAt model.Mono
+}
+
+// ReceiptResume returns a new leader's Tracker of a client. A client that is stopping or full would not show again that it
+// extends its leases.
+func ReceiptResume(extendsOnReceipt bool) ReceiptTracker {
+	return ReceiptTracker{extends: extendsOnReceipt}
+}
+
+// ExtendsOnReceipt reports whether the client has been seen to extend a lease soon after its delivery.
+func (t *ReceiptTracker) ExtendsOnReceipt() bool { return t.extends }
+
+// LastRead returns the latest delivery that the client is known to have read, or 0.
+func (t *ReceiptTracker) LastRead() uint64 { return t.lastRead.number }
+
+// FirstUnread returns the oldest delivery in the window, or 0.
+func (t *ReceiptTracker) FirstUnread() uint64 {
+	if len(t.unread) == 0 {
+		return 0
+	}
+	return t.unread[0].number
+}
+
+// MaxUnreadTime returns how long a lease that the client has not extended can be renewed, if that exceeds its deadline.
+func (t *ReceiptTracker) MaxUnreadTime() time.Duration {
+	switch {
+	case t.extends:
+		return minUnreadTime
+	case t.lastRead.number == 0:
+		return t.observation
+	}
+	return 0
+}
+
+func (t *ReceiptTracker) isObserved(now model.Mono) bool {
+	return t.firstSentAt == 0 || now.Sub(t.firstSentAt) < t.observation
+}
+
+// observationOf returns how long a new client gets to answer its first delivery. The send window holds back one that
+// never extends meanwhile.
+func observationOf(bytes uint64, lease time.Duration) time.Duration {
+	transfer := time.Duration(bytes) * time.Second / slowLinkRate
+	// A client with such a lease answers within it, so only one that has not got the delivery is held back for longer.
+	// Node.js's library is one, and divides its link among five streams.
+	if lease <= ShortLease && 2*transfer > ShortLease {
+		return min(2*transfer, minUnreadTime)
+	}
+	return min(max(transfer, minObservation), ShortLease)
+}
+
+// Sent takes a new delivery.
+func (t *ReceiptTracker) Sent(now model.Mono, number, bytes uint64, lease time.Duration) {
+	if t.firstSentAt == 0 {
+		t.firstSentAt = now
+		t.observation = observationOf(bytes, lease)
+	}
+	// Nothing else limits the list of a silent client.
+	for !t.extends && len(t.unread) > 0 && now.Sub(t.unread[0].sentAt) >= ShortLease {
+		t.readBytes = t.unread[0].sentBytes
+		t.unread = t.unread[1:]
+	}
+	t.sentBytes += bytes
+	sent := receiptDelivery{number: number, sentAt: now, sentBytes: t.sentBytes, readBytes: t.readBytes, firstUnreadAt: now}
+	if len(t.unread) > 0 {
+		sent.firstUnreadAt = t.unread[0].sentAt
+	}
+	t.unread = append(t.unread, sent)
+}
+
+// Settled takes an ack or a nack of one of the client's deliveries.
+func (t *ReceiptTracker) Settled(now model.Mono, number uint64) {
+	i, isUnread := slices.BinarySearchFunc(t.unread, number, func(d receiptDelivery, number uint64) int {
+		return cmp.Compare(d.number, number)
+	})
+	if !isUnread {
+		return
+	}
+	t.observation = min(t.observation, now.Sub(t.firstSentAt)+minObservation)
+	t.losses = 0
+	t.lastRead = t.unread[i]
+	t.unread = t.unread[i+1:]
+	t.readBytes = t.lastRead.sentBytes
+
+	// The sample includes the deliveries that were ahead of this one, so it starts with the first of them. A client that
+	// answers several at once would otherwise seem faster than its link.
+	took := max(now.Sub(t.lastRead.firstUnreadAt), time.Millisecond)
+	rate := float64(t.readBytes-t.lastRead.readBytes) / took.Seconds()
+	if isPrompt := now.Sub(t.lastRead.sentAt) < promptAnswer; isPrompt {
+		rate *= promptGain
+	}
+	if rate >= t.bytesPerSecond || now.Sub(t.measuredAt) >= windowTime {
+		t.bytesPerSecond = rate
+		t.measuredAt = now
+	}
+}
+
+// Extended takes an extension of one of the client's deliveries.
+func (t *ReceiptTracker) Extended(now model.Mono, number uint64) {
+	t.Settled(now, number)
+	isEarly := now.Sub(t.lastRead.sentAt) < ShortLease || t.isObserved(now)
+	if number == t.lastRead.number && isEarly {
+		t.extends = true
+	}
+}
+
+// Lost empties the window, because the client will never read what is in it.
+func (t *ReceiptTracker) Lost() {
+	if len(t.unread) > 0 {
+		t.losses++
+	}
+	t.unread = nil
+	t.readBytes = t.sentBytes
+}
+
+// Idle reports that the client holds no message. It is not waiting for its handlers to end, then, and starts anew.
+func (t *ReceiptTracker) Idle() {
+	t.Lost()
+	t.losses = 0
+}
+
+// Room returns the bytes that the send window has left. A delivery may exceed them by one message.
+func (t *ReceiptTracker) Room(now model.Mono) uint64 {
+	isSilent := !t.extends && !t.isObserved(now)
+	if isSilent {
+		return math.MaxUint64
+	}
+	hasStopped := len(t.unread) > 0 && now.Sub(t.unread[0].sentAt) >= maxUnreadAge
+	if t.extends && (hasStopped || t.losses >= maxLosses) {
+		return 0
+	}
+	window := minWindowBytes + uint64(t.bytesPerSecond*windowTime.Seconds())
+	return window - min(window, t.sentBytes-t.readBytes)
+}

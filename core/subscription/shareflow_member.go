@@ -1,0 +1,186 @@
+package subscription
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+const (
+	// quickTime is the age up to which settled messages earn credit. The credit halves in the same time.
+	quickTime = time.Second
+	// signLifetime is how long a member stays busy after the last sign that it has its messages. It outlasts the
+	// fetches that were waiting at the delivery. A client that does not prefetch sends no others until it has finished.
+	signLifetime = 1500 * time.Millisecond
+	// headStart is how long a member's other pulls wait for one that has lost a race.
+	headStart = 20 * time.Millisecond
+	// maxLosers bounds the scopes that wait for a head start. A member has one scope for each node.
+	maxLosers = 16
+)
+
+// ShareHeld describes a member's leases.
+type ShareHeld struct {
+	Messages       uint64
+	Since          model.Mono // when the oldest began
+	LatestDelivery uint64     // the highest number; 0: it has none
+}
+
+// ShareMember is what a share consumer has been seen to do. The zero value is a new one.
+type ShareMember struct {
+	firstScope   *call.Scope
+	hasSeveral   bool // partitions
+	prefetches   bool // it has asked a node for more while it held that node's messages
+	hasRenewed   bool
+	hasSettled   bool
+	held         ShareHeld // when last seen
+	credit       uint64
+	creditHalved model.Mono
+
+	lockedAt  model.Mono // of its latest delivery or renewal
+	busyUntil model.Mono
+	// abandoned is the last delivery whose leases do not make the member busy. It cannot settle those of a node that
+	// has gone, and must not wait for them to expire.
+	abandoned uint64
+
+	losers       []*call.Scope // oldest first
+	headStartEnd model.Mono    // 0: it has not begun
+}
+
+// ShareVerdict is the response to a grant.
+type ShareVerdict struct {
+	Waits bool
+	// Limit is how long the pull waits for another one's head start, or 0 if it waits for the member.
+	Limit time.Duration
+}
+
+// ShareRace is what a pull competes with, and for.
+type ShareRace struct {
+	Reserved    uint64 // messages that the member's other pulls are reading
+	HasMessages bool   // some are known to wait in the pull's scope
+}
+
+// Ask reports whether a pull must wait before it reads.
+func (m *ShareMember) Ask(now model.Mono, req *call.Grant, held ShareHeld, race ShareRace) ShareVerdict {
+	if m.firstScope == nil {
+		m.firstScope = req.Scope
+	}
+	m.hasSeveral = m.hasSeveral || len(req.Scope.Partitions) > 1 || !req.Scope.Equal(m.firstScope)
+	if req.Prefetches {
+		m.prefetches = true
+		m.busyUntil = max(m.busyUntil, now.Add(signLifetime))
+	}
+	m.observe(now, held)
+	if m.isBusy(now, 0) {
+		return ShareVerdict{Waits: true}
+	}
+	if m.isBusy(now, race.Reserved) { // its read would be wasted
+		if race.HasMessages {
+			m.addLoser(req.Scope)
+		}
+		return ShareVerdict{Waits: true}
+	}
+	return m.takeTurn(now, req.Scope)
+}
+
+// takeTurn lets the oldest loser go first. Otherwise the node that is nearest to the coordinator would always win.
+func (m *ShareMember) takeTurn(now model.Mono, scope *call.Scope) ShareVerdict {
+	if m.headStartEnd != 0 && now >= m.headStartEnd { // others have taken its messages, or its node has gone
+		m.losers = slices.Delete(m.losers, 0, 1)
+		m.headStartEnd = 0
+	}
+	if len(m.losers) == 0 {
+		return ShareVerdict{}
+	}
+	if m.headStartEnd == 0 {
+		m.headStartEnd = now.Add(headStart)
+	}
+	if m.losers[0].Equal(scope) {
+		return ShareVerdict{}
+	}
+	return ShareVerdict{Waits: true, Limit: m.headStartEnd.Sub(now)}
+}
+
+func (m *ShareMember) addLoser(scope *call.Scope) {
+	if len(m.losers) < maxLosers && !slices.ContainsFunc(m.losers, scope.Equal) {
+		m.losers = append(m.losers, scope)
+	}
+}
+
+// Admit reports whether a pull may lease what it has read. proposed counts the messages that the member's other pulls
+// want in the same entry.
+func (m *ShareMember) Admit(now model.Mono, scope *call.Scope, held ShareHeld, proposed uint64) bool {
+	m.observe(now, held)
+	if m.isBusy(now, proposed) {
+		m.addLoser(scope)
+		return false
+	}
+	m.losers = slices.DeleteFunc(m.losers, scope.Equal)
+	m.headStartEnd = 0
+	return true
+}
+
+// HasCredit reports whether the member can be expected to settle so many messages quickly.
+func (m *ShareMember) HasCredit(messages uint64) bool { return messages <= m.credit }
+
+// MaxPartitions returns the member's share of the partitions that have waiting messages.
+func (m *ShareMember) MaxPartitions(waiting, members int) int {
+	if !m.hasSettled { // the other members may be about to join
+		return 1
+	}
+	return max(1, (waiting+members-1)/members)
+}
+
+// Delivered notes that the member has got messages.
+func (m *ShareMember) Delivered(now model.Mono, messages uint64) {
+	if m.held.Messages == 0 {
+		m.held.Since = now
+	}
+	m.held.Messages += messages
+	m.lockedAt = now
+	m.busyUntil = now.Add(signLifetime)
+}
+
+// Renewed notes that the member has renewed messages of a delivery. Java's client hangs if it renews at one node while
+// it accepts at another, so the member never prefetches again.
+func (m *ShareMember) Renewed(now model.Mono, delivery uint64) {
+	m.hasRenewed = true
+	if m.lockedAt == 0 { // an earlier leader has made the delivery
+		m.lockedAt = now
+	}
+	// It stays busy until its next renewal is overdue. The whole lock would be too long if the node then fails.
+	m.busyUntil = max(m.busyUntil, now.Add(now.Sub(m.lockedAt)+signLifetime))
+	m.lockedAt = now
+	m.abandoned = min(m.abandoned, delivery-1)
+}
+
+// observe takes the member's current leases.
+func (m *ShareMember) observe(now model.Mono, held ShareHeld) {
+	if periods := now.Sub(m.creditHalved) / quickTime; periods > 0 {
+		m.credit >>= periods
+		m.creditHalved = now
+	}
+	if held.Messages < m.held.Messages {
+		m.hasSettled = true
+		m.credit += m.held.Messages - held.Messages
+		if !m.isQuick(now) {
+			m.credit = 0
+		}
+	}
+	m.held = held
+	if now >= m.busyUntil {
+		m.abandoned = max(m.abandoned, held.LatestDelivery)
+	}
+}
+
+func (m *ShareMember) isQuick(now model.Mono) bool {
+	return m.held.Messages == 0 || now.Sub(m.held.Since) < quickTime
+}
+
+func (m *ShareMember) isBusy(now model.Mono, proposed uint64) bool {
+	hasMessages := m.held.LatestDelivery > m.abandoned || proposed > 0
+	hasCredit := m.isQuick(now) && m.HasCredit(m.held.Messages+proposed)
+	mayPrefetch := m.prefetches && !m.hasRenewed && hasCredit
+	return m.hasSeveral && hasMessages && !mayPrefetch
+}

@@ -1,3 +1,0 @@
-// Package rpcerror tells a server's error response from a failure to get a response.
-// A call without a response may have taken effect.
-package rpcerror

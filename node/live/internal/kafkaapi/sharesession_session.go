@@ -1,0 +1,189 @@
+package kafkaapi
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka"
+	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// Approximate sizes in memory.
+const (
+	shareSessionBytes   = 1024
+	topicBytes          = 1024
+	sharePartitionBytes = 8
+	runBytes            = 128
+)
+
+// The limits of one session, which bound the work of each of its fetches.
+const (
+	maxTopics                 = 10_000
+	maxShareSessionPartitions = 100_000
+)
+
+// ShareTopicID is a topic's ID in the Kafka protocol.
+type ShareTopicID = [16]byte
+
+// ShareSession is one member's session. It is safe for concurrent use, because a client can acknowledge on one connection
+// while it fetches on another.
+type ShareSession struct {
+	// NextLeaderCheck is the model.Mono from which a fetch looks for partitions that have moved.
+	NextLeaderCheck atomic.Int64
+
+	key ShareSessionKey
+	// The table's mutex guards these.
+	connection any
+	epoch      int32
+
+	mu       sync.Mutex
+	memory   ShareMemory
+	topics   map[ShareTopicID]*ShareTopic
+	turn     int // counts fetches, so that each topic comes first in turn
+	isClosed bool
+}
+
+// ShareTopic is a session's state for one topic.
+type ShareTopic struct {
+	ID ShareTopicID
+	// Partitions ascend. The list is replaced, never changed in place.
+	Partitions []model.Partition
+
+	consumer *sharegroup.Consumer
+}
+
+// ShareChange is what a request adds to the partitions of a topic, or removes from them.
+type ShareChange struct {
+	Topic       ShareTopicID
+	Add, Remove []model.Partition
+}
+
+func (s *ShareSession) bytes() int {
+	n := shareSessionBytes + len(s.key.Group) + len(s.key.Member)
+	for _, t := range s.topics {
+		n += topicBytes + sharePartitionBytes*len(t.Partitions) + runBytes*t.consumer.Runs()
+	}
+	return n
+}
+
+func (s *ShareSession) isTooLarge() bool {
+	partitions := 0
+	for _, t := range s.topics {
+		partitions += len(t.Partitions)
+	}
+	return len(s.topics) > maxTopics || partitions > maxShareSessionPartitions
+}
+
+func (s *ShareSession) reopen() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		t.Partitions = nil
+		t.consumer.Reopen()
+	}
+}
+
+func (s *ShareSession) hasConsumer(matches func(ShareTopicID, *sharegroup.Consumer) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		if matches(t.ID, t.consumer) {
+			return true
+		}
+	}
+	return false
+}
+
+// Update applies changes of distinct topics. It returns copies of the topics that have partitions, in the order in
+// which to fetch them. After an error the session has no partitions.
+func (s *ShareSession) Update(changes []ShareChange) ([]ShareTopic, *kafka.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isClosed {
+		return nil, errNotFound
+	}
+	for _, c := range changes {
+		s.change(c)
+	}
+	// The charge may exceed the budget because of records, which must not keep the member from acknowledging them.
+	if growth := s.bytes() - s.memory.Bytes(); s.isTooLarge() || (growth > 0 && !s.memory.Take(growth)) {
+		for _, t := range s.topics {
+			t.Partitions = nil
+		}
+		s.settle()
+		return nil, ErrNoRoom
+	}
+	s.settle()
+	var fetched []ShareTopic
+	for _, t := range s.topics {
+		if len(t.Partitions) > 0 {
+			fetched = append(fetched, *t)
+		}
+	}
+	slices.SortFunc(fetched, func(a, b ShareTopic) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	s.turn++
+	first := s.turn % max(1, len(fetched))
+	return slices.Concat(fetched[first:], fetched[:first]), nil
+}
+
+func (s *ShareSession) change(c ShareChange) {
+	t := s.topics[c.Topic]
+	if t == nil {
+		t = &ShareTopic{ID: c.Topic, consumer: sharegroup.NewConsumer(s.key.Member)}
+		s.topics[c.Topic] = t
+	}
+	partitions := slices.Concat(t.Partitions, c.Add)
+	slices.Sort(partitions)
+	removed := slices.Sorted(slices.Values(c.Remove))
+	t.Partitions = slices.DeleteFunc(slices.Compact(partitions), func(p model.Partition) bool {
+		_, isRemoved := slices.BinarySearch(removed, p)
+		return isRemoved
+	})
+}
+
+// settle forgets the topics that are no longer needed, and sets the charge to what remains.
+func (s *ShareSession) settle() {
+	maps.DeleteFunc(s.topics, func(_ ShareTopicID, t *ShareTopic) bool { return len(t.Partitions) == 0 && t.consumer.Runs() == 0 })
+	size := s.bytes()
+	s.memory.Trim(size)
+	s.memory.Force(size - s.memory.Bytes())
+}
+
+// HasRoom reports whether the budget lets the session acquire further records.
+func (s *ShareSession) HasRoom() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.isClosed && s.memory.Fits(runBytes)
+}
+
+// Use calls f with a topic's consumer, and reports whether it has. There is none once the session is closed, or if it
+// has neither a partition nor a record of the topic.
+func (s *ShareSession) Use(topic ShareTopicID, f func(*sharegroup.Consumer)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.topics[topic]
+	if t == nil {
+		return false
+	}
+	before := t.consumer.Runs()
+	f(t.consumer)
+	s.memory.Force(runBytes * max(0, t.consumer.Runs()-before))
+	return true
+}
+
+// Close returns the calls that release the session's records. See sharegroup.Consumer.Close.
+func (s *ShareSession) Close(now model.Mono, end sharegroup.End) (nacks []*call.Nack) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		nacks = append(nacks, t.consumer.Close(now, end)...)
+	}
+	s.topics, s.isClosed = nil, true
+	s.memory.Trim(0)
+	return nacks
+}

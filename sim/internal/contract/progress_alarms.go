@@ -1,0 +1,199 @@
+package contract
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file compares a diagnosis with the true state. Its times are those of the manual, and it asks for neither an
+// alarm nor its absence within alarmSlack of them.
+
+// The names of the invariants.
+const (
+	TroubleIsAlarm   = "stopped or lost work is an alarm"
+	HealthyIsNoAlarm = "a healthy subscription has no alarm"
+	BlameIsTrue      = "a blamed message is the cause"
+)
+
+const (
+	// alarmSlack covers a heartbeat, an ack, and the request for the diagnosis.
+	alarmSlack    = 6 * time.Second
+	outcomeWindow = 2 * time.Minute
+	behindAfter   = 30 * time.Second
+	rateWindow    = 40 * time.Second
+	// fewMessages can fail or be dead-lettered without an alarm.
+	fewMessages = 10
+	// lostPercent is twice the share of dead letters that is an alarm.
+	lostPercent = 10
+)
+
+// ProgressVerdict is what a diagnosis says.
+type ProgressVerdict struct {
+	Alarm  bool
+	IsHung bool
+	// Blamed is the message that it calls the cause, or nil.
+	Blamed       *ProgressMessage
+	SuggestsSkip bool
+	Text         string
+}
+
+// progressHistory has the times of all outcomes, one for each message.
+type progressHistory struct {
+	succeeded, failed, deadLettered []time.Duration
+	advancedAt                      time.Duration // the last success, dead letter or skip
+	publishedAt                     time.Duration // the last message
+	wasBehindAt                     time.Duration // the last check that found an old message
+	longCallEndedAt                 time.Duration // the last call that took about stuck_after or longer
+}
+
+func countBetween(times []time.Duration, from, to time.Duration) int {
+	first, _ := slices.BinarySearch(times, from)
+	end, _ := slices.BinarySearch(times, to)
+	return end - first
+}
+
+func (m *ProgressMonitor) stuckAfter() time.Duration {
+	return cmp.Or(m.cfg.Settings.StuckAfter, model.DefaultStuckAfter)
+}
+
+// recordEnd takes a call that has just ended.
+func (m *ProgressMonitor) recordEnd(c *ProgressCall, outcome ProgressOutcome) {
+	h, now := &m.history, m.cfg.Now()
+	m.calls = slices.DeleteFunc(m.calls, func(other *ProgressCall) bool { return other == c })
+	for _, msg := range c.messages {
+		if now-c.began >= m.stuckAfter()-alarmSlack {
+			h.longCallEndedAt = now
+			msg.longCallEndedAt = now
+		}
+		if c.HasLostLock || m.mayHaveLostLock(c) {
+			h.failed = append(h.failed, now)
+		}
+		switch outcome {
+		case ProgressSucceeded:
+			h.succeeded = append(h.succeeded, now)
+			h.advancedAt = now
+		case ProgressFailed:
+			h.failed = append(h.failed, now)
+		case ProgressInterrupted:
+			if c.member.keeps { // it cannot start the call again, so the delivery has failed
+				h.failed = append(h.failed, now)
+			}
+		}
+	}
+}
+
+// mayHaveLostLock reports whether a call has outlasted the ack deadline, which only our clients are sure to extend.
+func (m *ProgressMonitor) mayHaveLostLock(c *ProgressCall) bool {
+	lock := m.cfg.Settings.AckDeadline
+	return c.member.keeps && lock > 0 && m.cfg.Now()-c.began >= lock-alarmSlack
+}
+
+// Judge checks a diagnosis that was just read.
+func (m *ProgressMonitor) Judge(v ProgressVerdict) {
+	if trouble := cmp.Or(m.stoppedWork(), m.lostWork()); trouble != "" && !v.Alarm {
+		m.cfg.Violate(TroubleIsAlarm, "%s, but the diagnosis is no alarm: %s", trouble, v.Text)
+	}
+	if v.Alarm && m.isHealthy() {
+		m.cfg.Violate(HealthyIsNoAlarm, "no call fails or hangs, and no backlog grows, but the alarm says: %s", v.Text)
+	}
+	switch {
+	case v.Blamed == nil && v.SuggestsSkip:
+		m.cfg.Violate(BlameIsTrue, "a skip is suggested without a known cause: %s", v.Text)
+	case v.Blamed == nil:
+	case v.IsHung && !m.hasHung(v.Blamed):
+		m.cfg.Violate(BlameIsTrue, "no call of %v has taken long: %s", v.Blamed, v.Text)
+	case !v.IsHung && !v.Blamed.IsBad:
+		m.cfg.Violate(BlameIsTrue, "%v is a good message: %s", v.Blamed, v.Text)
+	}
+}
+
+func (m *ProgressMonitor) isRecent(t time.Duration) bool { return t != 0 && m.cfg.Now()-t < alarmSlack }
+
+func (m *ProgressMonitor) hasHung(msg *ProgressMessage) bool {
+	isLong := func(c *ProgressCall) bool {
+		return slices.Contains(c.messages, msg) && m.cfg.Now()-c.began >= m.stuckAfter()-alarmSlack
+	}
+	// The last report of a member that has crashed holds until its session ends.
+	mayBeReported := msg.longCallEndedAt != 0 && m.cfg.Now() < m.healthyFrom+alarmSlack
+	return mayBeReported || m.isRecent(msg.longCallEndedAt) || slices.ContainsFunc(m.calls, isLong)
+}
+
+// measuredFor returns how long neither a pause nor a failure of the cluster has interrupted the measurements.
+func (m *ProgressMonitor) measuredFor() time.Duration {
+	return m.cfg.Now() - max(m.healthyFrom, m.pause.to)
+}
+
+func (m *ProgressMonitor) oldestAge() (age time.Duration) {
+	for msg := range m.Unsettled {
+		age = max(age, m.cfg.Now()-msg.publishedAt)
+	}
+	return age
+}
+
+// stoppedWork describes work that has stopped for longer than the stated time, if there is any.
+func (m *ProgressMonitor) stoppedWork() string {
+	now := m.cfg.Now()
+	for _, c := range m.calls {
+		ranFor := min(now-c.began, m.measuredFor())
+		isReported := !c.member.IsForeign && !c.member.hasLeft && !slices.ContainsFunc(c.messages, (*ProgressMessage).IsSettled)
+		// A member reports only its oldest call, so the next one is known a heartbeat after that has ended.
+		if isReported && !m.isRecent(m.history.longCallEndedAt) && ranFor > m.stuckAfter()+alarmSlack {
+			return fmt.Sprintf("the call of %v has been running for %v", c.messages[0], rounded(now-c.began))
+		}
+	}
+	stoppedFor := min(m.oldestAge(), now-m.history.advancedAt, m.measuredFor())
+	if stoppedFor > 2*m.stuckAfter()+alarmSlack {
+		return fmt.Sprintf("messages have waited for %v while none was finished", rounded(stoppedFor))
+	}
+	return ""
+}
+
+// lostWork describes dead letters that have been a large share both lately and more than a minute ago.
+func (m *ProgressMonitor) lostWork() string {
+	h, now := &m.history, m.cfg.Now()
+	// The broker counts in steps of ten seconds. So the letters come from the shortest time that it may cover, and the
+	// successes from the longest.
+	lettersIn := func(from, to time.Duration) int { return countBetween(h.deadLettered, now-from, now-to) }
+	isLarge := func(letters int, from, to time.Duration) bool {
+		return letters > 0 && 100*letters >= lostPercent*(letters+countBetween(h.succeeded, now-from, now-to))
+	}
+	const step = 10 * time.Second
+	latest := lettersIn(rateWindow-step-alarmSlack, time.Second)
+	earlier := lettersIn(outcomeWindow-step-alarmSlack, time.Minute+step+time.Second)
+	isLasting := isLarge(latest, rateWindow+alarmSlack, 0) && isLarge(earlier, outcomeWindow+alarmSlack, time.Minute-step)
+	isUninterrupted := max(m.healthyFrom, m.pause.to) == 0 || m.measuredFor() > outcomeWindow
+	if !isLasting || latest+earlier < fewMessages || !isUninterrupted {
+		return ""
+	}
+	return fmt.Sprintf("%d messages were dead-lettered more than a minute ago, and %d lately", earlier, latest)
+}
+
+// isHealthy allows for long jobs, a backlog that drains, members that come and go, pauses, and a few dead letters.
+func (m *ProgressMonitor) isHealthy() bool {
+	h, now := &m.history, m.cfg.Now()
+	if m.healthyFrom != 0 && now < m.healthyFrom+rateWindow {
+		return false
+	}
+	isLong := func(c *ProgressCall) bool { return now-c.began >= m.stuckAfter()-alarmSlack || m.mayHaveLostLock(c) }
+	if m.isRecent(h.longCallEndedAt) || slices.ContainsFunc(m.calls, isLong) {
+		return false
+	}
+	if last := len(h.failed) - 1; last >= 0 {
+		hasRecovered := len(h.succeeded) > 0 && h.succeeded[len(h.succeeded)-1] > h.failed[last]
+		failures := countBetween(h.failed, now-outcomeWindow-alarmSlack, now+1)
+		if !hasRecovered || m.isRecent(h.failed[last]) || failures >= fewMessages {
+			return false
+		}
+	}
+	for msg := range m.Unsettled {
+		if msg.failures > 0 {
+			return false
+		}
+	}
+	isDraining := now-h.publishedAt > max(rateWindow, m.oldestAge()/2)+alarmSlack
+	return isDraining || (m.oldestAge() < behindAfter-alarmSlack && !m.isRecent(h.wasBehindAt))
+}

@@ -1,0 +1,222 @@
+package contract
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// ProgressMemberConfig describes a consumer.
+type ProgressMemberConfig struct {
+	ID       model.MemberID
+	Handlers int
+	// MaxBatch is the most messages in one call; 0: it takes no batches.
+	MaxBatch int
+	// KeepsPrefetched marks a client that prefetches by count and gives nothing back, as other people's clients do.
+	KeepsPrefetched bool
+	// IsForeign marks another system's library. It also knows of no pause, and keeps its messages until it has exited.
+	IsForeign bool
+}
+
+// ProgressMember is a consumer's true state.
+type ProgressMember struct {
+	ProgressMemberConfig
+	monitor          *ProgressMonitor
+	calls            []*ProgressCall
+	hasLeft          bool
+	keeps            bool // it has what it has prefetched, and gives none of it back
+	isBroken         bool
+	streak           failureStreak
+	succeededAt      time.Duration
+	retrySucceededAt time.Duration
+	exitedAt         time.Duration
+
+	longestCall time.Duration
+	accountedAt time.Duration
+	// idleTime is the time since the last check during which a handler was idle.
+	idleTime time.Duration
+	// starvedSince is when it last had a call, or no work was waiting for it.
+	starvedSince time.Duration
+}
+
+// ProgressCall is a running handler.
+type ProgressCall struct {
+	// HasLostLock says that the broker cannot count the call as a success, whatever its outcome.
+	HasLostLock bool
+
+	member   *ProgressMember
+	messages []*ProgressMessage
+	began    time.Duration
+}
+
+// ProgressOutcome is how a call ends.
+type ProgressOutcome int
+
+// The outcomes.
+const (
+	ProgressSucceeded ProgressOutcome = iota
+	ProgressFailed
+	ProgressInterrupted // its messages stay with the member
+)
+
+// Join adds a member.
+func (m *ProgressMonitor) Join(cfg ProgressMemberConfig) *ProgressMember {
+	now := m.cfg.Now()
+	member := &ProgressMember{ProgressMemberConfig: cfg, monitor: m, accountedAt: now, starvedSince: now,
+		keeps: cfg.KeepsPrefetched || cfg.IsForeign}
+	m.members = append(m.members, member)
+	return member
+}
+
+// Leave reports that the member starts no more calls. Its running ones must still be ended.
+func (w *ProgressMember) Leave() {
+	w.hasLeft = true
+	w.keeps = w.IsForeign
+	if w.IsForeign {
+		w.monitor.stopping = append(w.monitor.stopping, w)
+	}
+	w.monitor.hasOtherTrouble = true
+	w.monitor.members = slices.DeleteFunc(w.monitor.members, func(other *ProgressMember) bool { return other == w })
+}
+
+// Exit reports that a foreign member which has left has closed its connection.
+func (w *ProgressMember) Exit() {
+	w.keeps = false
+	w.exitedAt = w.monitor.cfg.Now()
+	w.monitor.stopping = slices.DeleteFunc(w.monitor.stopping, func(other *ProgressMember) bool { return other == w })
+}
+
+// Crash is Leave without a word to the cluster, which then waits for the session to end.
+func (w *ProgressMember) Crash() {
+	m := w.monitor
+	w.Leave()
+	w.Exit()
+	m.hasCrashed = true
+	for msg := range m.Unsettled {
+		if msg.holder == w {
+			msg.crashes++
+		}
+	}
+	m.UnhealthyUntil(m.cfg.Now() + m.cfg.Settings.SessionTimeout)
+}
+
+// Break reports that every call of this member fails from now on.
+func (w *ProgressMember) Break() { w.isBroken = true }
+
+// Recover ends Break.
+func (w *ProgressMember) Recover() { w.isBroken = false }
+
+// IsBroken reports whether every call of this member fails.
+func (w *ProgressMember) IsBroken() bool { return w.isBroken }
+
+// Receive reports that a message has entered the member's buffer.
+func (w *ProgressMember) Receive(msg *ProgressMessage) {
+	msg.holder = w
+	if msg.order != nil && w.IsForeign {
+		msg.order.buffered = append(msg.order.buffered, buffered{w, msg})
+	}
+	msg.receivedAt = w.monitor.cfg.Now()
+}
+
+// Drop reports that a message has left the member's buffer without a call.
+func (w *ProgressMember) Drop(msg *ProgressMessage) {
+	if msg.holder == w {
+		msg.holder = nil
+	}
+	if msg.order == nil {
+		return
+	}
+	if i := slices.Index(msg.order.buffered, buffered{w, msg}); i >= 0 {
+		msg.order.buffered = slices.Delete(msg.order.buffered, i, i+1)
+	}
+}
+
+// account brings idleTime up to date.
+func (w *ProgressMember) account() {
+	now := w.monitor.cfg.Now()
+	if len(w.calls) < w.Handlers {
+		w.idleTime += now - w.accountedAt
+	}
+	if len(w.calls) > 0 {
+		w.starvedSince = now
+	}
+	w.accountedAt = now
+}
+
+// Start reports a call of a handler.
+func (w *ProgressMember) Start(messages ...*ProgressMessage) *ProgressCall {
+	m := w.monitor
+	w.account()
+	c := &ProgressCall{member: w, messages: messages, began: m.cfg.Now()}
+	w.calls = append(w.calls, c)
+	w.streak.start(c.began, messages[0])
+	for _, msg := range messages {
+		msg.running++
+		msg.waited = 0
+		// A repeated delivery can fail, and then holds up its partition or key again. A copy that the broker has taken
+		// back cannot: its member has only not heard of that yet.
+		if msg.holder == w {
+			msg.isHandled = false
+		}
+		log := &m.logs[msg.Partition]
+		log.settledBelow = min(log.settledBelow, msg.Offset)
+		if msg.order != nil {
+			msg.order.running++
+		}
+	}
+	m.calls = append(m.calls, c)
+	m.checkPause(c)
+	m.checkProbeRate(c)
+	return c
+}
+
+// End reports the end of the call.
+func (c *ProgressCall) End(outcome ProgressOutcome) {
+	w, m := c.member, c.member.monitor
+	now := m.cfg.Now()
+	w.account()
+	w.calls = slices.DeleteFunc(w.calls, func(other *ProgressCall) bool { return other == c })
+	w.longestCall = max(w.longestCall, now-c.began)
+	m.recordEnd(c, outcome)
+	for _, msg := range c.messages {
+		msg.running--
+		if msg.order != nil {
+			msg.order.running--
+		}
+		switch outcome {
+		case ProgressSucceeded:
+			msg.isHandled = true
+			w.streak.succeed(msg, m.healthyFrom)
+			w.succeededAt = now
+			if msg.failures > 0 {
+				w.retrySucceededAt = now
+			}
+			m.lastAckAt = now + ackDelay
+			w.Drop(msg)
+		case ProgressFailed:
+			msg.failures++
+			w.streak.fail(now, w.succeededAt, msg)
+			msg.lastFailure = failure{at: now, messages: len(c.messages), outage: m.outage.current()}
+			w.Drop(msg)
+		case ProgressInterrupted:
+		}
+	}
+	m.longestCall = max(m.longestCall, w.longestCall)
+	if outcome == ProgressFailed {
+		m.failedCalls++
+		w.streak.calls++
+		m.hasOtherTrouble = m.hasOtherTrouble || !w.isBroken
+		m.checkFailedBatch(c)
+	}
+}
+
+func (m *ProgressMonitor) checkPause(c *ProgressCall) {
+	stopsAt := max(m.pause.from, m.healthyFrom) + MaxPauseDelay
+	if m.IsPaused() && !c.member.IsForeign && c.began > stopsAt {
+		m.cfg.Violate(PauseStopsCalls, "%s starts %v from its buffer %v after the pause began", c.member.ID,
+			c.messages[0], rounded(c.began-m.pause.from))
+	}
+}
+
+func rounded(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }

@@ -1,0 +1,274 @@
+package contract
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// fixture is a monitor of one partition, which "a" owns in ordered mode.
+type fixture struct {
+	*ProgressMonitor
+	now       time.Duration
+	violation string // the first
+}
+
+var (
+	ordered     = model.SubscriptionSettings{Mode: model.ModeOrdered}
+	shared      = model.SubscriptionSettings{Mode: model.ModeShared}
+	keyOrdered  = model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true}
+	twoAttempts = model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2}
+	withBreaker = model.SubscriptionSettings{Mode: model.ModeShared, CircuitBreaker: model.On}
+)
+
+func newFixture(s model.SubscriptionSettings) *fixture {
+	f := &fixture{}
+	s.MinBackoff = time.Minute
+	s.MaxBackoff = time.Minute
+	f.Monitor = NewProgressMonitor(ProgressConfig{
+		Settings: s,
+		Now:      func() time.Duration { return f.now },
+		Owner:    func(model.Partition) model.MemberID { return "a" },
+		Violate: func(invariant, format string, args ...any) {
+			if f.violation == "" {
+				f.violation = invariant + ": " + fmt.Sprintf(format, args...)
+			}
+		},
+	}, 1)
+	return f
+}
+
+func (f *fixture) pass(seconds int) {
+	for range seconds {
+		f.now += time.Second
+		f.Check()
+	}
+}
+
+func (f *fixture) join(id model.MemberID) *ProgressMember {
+	return f.Join(ProgressMemberConfig{ID: id, Handlers: 1})
+}
+
+func (f *fixture) good(key string) *ProgressMessage { return f.Publish(0, key, false) }
+
+// holdBehindJob makes a member run one message and hold another, beside the idle member "b".
+func (f *fixture) holdBehindJob(cfg ProgressMemberConfig, secondKey string) {
+	cfg.ID = "a"
+	cfg.Handlers = 1
+	a := f.Join(cfg)
+	a.Start(f.good("k"))
+	a.Receive(f.good(secondKey))
+	f.join("b")
+}
+
+func (f *fixture) failBatch(w *ProgressMember) (good *ProgressMessage) {
+	good = f.good("")
+	w.Start(good, f.Publish(0, "", true)).End(ProgressFailed)
+	return good
+}
+
+func (f *fixture) deadLetterInOutage(n int) {
+	w := f.join("a")
+	f.BeginOutage()
+	for range n {
+		msg := f.good("")
+		w.Start(msg).End(ProgressFailed)
+		f.DeadLetter(msg, "nacked")
+	}
+}
+
+func (f *fixture) probeEvery(interval time.Duration) {
+	w, msg := f.join("a"), f.good("")
+	f.pass(1)
+	f.BeginOutage()
+	f.BreakerIsOpen()
+	for range 100 {
+		f.now += interval
+		w.Receive(msg)
+		w.Start(msg).End(ProgressFailed)
+	}
+}
+
+func (f *fixture) startDuringPause(seconds int) {
+	w := f.join("a")
+	f.Pause(time.Hour)
+	f.pass(seconds)
+	w.Start(f.good(""))
+}
+
+// crashBesideFailingMember leaves a message that has lost an attempt in a crash to a member whose calls have failed.
+func (f *fixture) crashBesideFailingMember() {
+	a, b, msg := f.join("a"), f.join("b"), f.good("")
+	for range failingAfter {
+		bad := f.Publish(0, "", true)
+		b.Start(bad).End(ProgressFailed)
+		f.GiveUp(bad)
+	}
+	f.pass(1)
+	a.Start(f.good("")).End(ProgressSucceeded)
+	a.Receive(msg)
+	a.Crash()
+}
+
+var monitorCases = []struct {
+	name     string
+	settings model.SubscriptionSettings
+	run      func(f *fixture)
+	want     string // a part of the violation; "": none
+}{
+	{"a message waits in a buffer", shared, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.pass(17)
+	}, "message 0/1 has waited 17s, now in the buffer of a, beside an idle handler of b"},
+	{"a copy that was taken back is interrupted", keyOrdered, func(f *fixture) {
+		a, b, msg := f.join("a"), f.join("b"), f.good("k")
+		a.Receive(msg)
+		b.Receive(msg)
+		b.Start(msg).End(ProgressSucceeded)
+		a.Start(msg).End(ProgressInterrupted)
+		f.pass(20)
+	}, ""},
+	{"a repeated delivery is interrupted", keyOrdered, func(f *fixture) {
+		a, msg := f.join("a"), f.good("k")
+		for _, outcome := range []ProgressOutcome{ProgressSucceeded, ProgressInterrupted} {
+			a.Receive(msg)
+			a.Start(msg).End(outcome)
+		}
+		f.pass(20)
+	}, "message 0/0"},
+	{"it waits only briefly", shared, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.pass(15)
+	}, ""},
+	{"its key is running", keyOrdered, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.pass(60)
+	}, ""},
+	{"another key is running", keyOrdered, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{}, "other")
+		f.pass(60)
+	}, MessageWaits},
+	{"an older client holds it", shared, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{KeepsPrefetched: true}, "k")
+		f.pass(60)
+	}, ""},
+	{"the cluster is unhealthy", shared, func(f *fixture) {
+		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.UnhealthyUntil(50 * time.Second)
+		f.pass(60)
+	}, ""},
+	{"only a member that is not the owner is idle", ordered, func(f *fixture) {
+		other := f.good("")
+		f.GiveUp(other)
+		f.join("a").Start(other)
+		f.join("b")
+		f.good("")
+		f.pass(60)
+	}, ""},
+	{"it waits for its backoff, and then longer", shared, func(f *fixture) {
+		f.join("a").Start(f.good("")).End(ProgressFailed)
+		f.pass(80)
+	}, MemberIdles},
+	{"it waits only for its backoff", shared, func(f *fixture) {
+		f.join("a").Start(f.good("")).End(ProgressFailed)
+		f.pass(70)
+	}, ""},
+	{"keys never move", keyOrdered, func(f *fixture) {
+		a := f.join("a")
+		f.join("b")
+		for i := range 60 {
+			f.good(fmt.Sprint(i % 3))
+		}
+		for offset := range model.Offset(30) {
+			c := a.Start(f.Message(0, offset))
+			f.pass(1)
+			c.End(ProgressSucceeded)
+		}
+	}, "b has had no call for 16s"},
+	{"probes do not hide a good message that waits", withBreaker, func(f *fixture) {
+		w, bad := f.join("a"), f.Publish(0, "", true)
+		f.good("")
+		for range 40 {
+			w.Start(bad).End(ProgressFailed)
+			f.pass(1)
+		}
+	}, "message 0/1 has waited 32s, now at the broker"},
+	{"a good message is hidden among bad ones", withBreaker, func(f *fixture) {
+		f.join("a")
+		f.good("")
+		for range minGoodShareAtFullRate {
+			f.Publish(0, "", true)
+		}
+		f.pass(60)
+	}, ""},
+	{"a good message has failed among bad ones", withBreaker, func(f *fixture) {
+		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		for range minGoodShareOfFailed {
+			f.failBatch(w)
+			w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+		}
+		f.pass(120)
+	}, MemberIdles},
+	{"it is one of very few", withBreaker, func(f *fixture) {
+		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		f.failBatch(w)
+		for range minGoodShareOfFailed {
+			w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+		}
+		f.pass(120)
+	}, ""},
+	{"a probe takes long", withBreaker, func(f *fixture) {
+		w := f.join("a")
+		w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+		w.Start(f.good(""))
+		f.join("b")
+		f.good("")
+		f.pass(60)
+	}, ""},
+	{"a handler starts early in a pause", shared, func(f *fixture) { f.startDuringPause(5) }, ""},
+	{"a handler starts late in a pause", shared, func(f *fixture) { f.startDuringPause(6) }, PauseStopsCalls},
+	{"a good message dies in a batch", shared, func(f *fixture) {
+		f.DeadLetter(f.failBatch(f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})), "nacked")
+	}, GoodSurvives},
+	{"a broken member uses up the attempts", shared, func(f *fixture) {
+		broken, msg := f.join("a"), f.good("")
+		f.join("b")
+		broken.Break()
+		broken.Start(msg).End(ProgressFailed)
+		f.DeadLetter(msg, "nacked")
+	}, "at a broken member"},
+	{"batches do not shrink", shared, func(f *fixture) {
+		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		f.failBatch(w)
+		for range 10 {
+			w.Start(f.Message(0, 0), f.Message(0, 1)).End(ProgressFailed)
+		}
+	}, BatchesShrink},
+	{"an outage costs ten letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(10) }, ""},
+	{"an outage costs eleven letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(11) }, OutageContained},
+	{"a last attempt after a crash waits for a working member", twoAttempts, func(f *fixture) {
+		f.crashBesideFailingMember()
+		f.pass(60)
+	}, ""},
+	{"it waits too long", twoAttempts, func(f *fixture) {
+		f.crashBesideFailingMember()
+		f.pass(80)
+	}, "beside an idle handler of b"},
+	{"five probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 5) }, ""},
+	{"six probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 6) }, OutageContained},
+}
+
+func TestMonitor(t *testing.T) {
+	for _, c := range monitorCases {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFixture(c.settings)
+			c.run(f)
+			if (c.want == "") != (f.violation == "") || !strings.Contains(f.violation, c.want) {
+				t.Errorf("the violation is %q, want %q", f.violation, c.want)
+			}
+		})
+	}
+}

@@ -1,2 +1,0 @@
-// Package history records client requests and responses for the checker.
-package history

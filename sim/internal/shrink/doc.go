@@ -1,2 +1,0 @@
-// Package shrink reduces a failing run to a smaller one with the same finding.
-package shrink

@@ -1,0 +1,3 @@
+package sim
+
+// The code in shrink*.go reduces a failing run to a smaller one with the same finding.

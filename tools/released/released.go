@@ -73,6 +73,12 @@ func (r Release) list(t testing.TB, name string) []string {
 // Check fails the test for each line of the named list that is not in current.
 func Check(t testing.TB, name string, current []string) {
 	t.Helper()
+	record(t, name, current)
+	check(t, name, current)
+}
+
+func check(t testing.TB, name string, current []string) {
+	t.Helper()
 	for _, line := range List(t, name) {
 		if !slices.Contains(current, line) {
 			t.Errorf("%s: %q was released and is now missing or changed", name, line)
@@ -86,6 +92,7 @@ func Check(t testing.TB, name string, current []string) {
 func CheckCommandLine(t testing.TB, app *kong.Application) {
 	t.Helper()
 	current := describe(app.Node, app.Name)
+	record(t, app.Name, current)
 	for _, r := range All() {
 		list := r.list(t, app.Name)
 		for _, line := range current {
@@ -100,7 +107,7 @@ func CheckCommandLine(t testing.TB, app *kong.Application) {
 			current = append(current, line) // dropping a requirement breaks no caller
 		}
 	}
-	Check(t, app.Name, current)
+	check(t, app.Name, current)
 }
 
 const requires = " requires "

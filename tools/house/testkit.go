@@ -8,8 +8,8 @@ import (
 const testkit = "internal/testkit"
 
 // testkitUsers are the trees outside the product. The package bench itself is part of the tapedeck command.
-var testkitUsers = []string{testkit, "sim", "cmd/tapedeck-sim", "web/playground", "tools", "internal/testkit/s3test",
-	"bench/internal/workload", "bench/internal/workload", "bench/suite", "bench/physical", "bench/peers"}
+var testkitUsers = []string{testkit, "sim", "cmd/tapedeck-sim", "web/playground", "tools", "node/livetest",
+	"bench/internal/workload", "bench/suite", "bench/physical", "bench/peers"}
 
 // refusesTestkit keeps the test harnesses out of the product, even where the lattice allows all of internal.
 func refusesTestkit(pkg, imported string) string {

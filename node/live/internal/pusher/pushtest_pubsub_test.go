@@ -1,4 +1,4 @@
-package pusher
+package pusher_test
 
 import (
 	"net/http"

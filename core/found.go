@@ -217,9 +217,6 @@ func (bs *bootstrap) followFounding() {
 		if g.ID != model.MetaGroup {
 			continue
 		}
-		if _, here := s.replicaHere(&g); !here {
-			panic("this node takes part in a founding that does not name it")
-		}
 		s.createMember(g, 0)
 	}
 }

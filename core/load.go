@@ -70,6 +70,11 @@ func (r *Recovered) Load(self model.NodeID, limits Limits) (*Loaded, []SegmentMa
 				i, r.Records[i].Group, r.Records[i].Type, err)
 		}
 	}
+	if l.founding != nil {
+		if err := l.founding.Validate(); err != nil {
+			return nil, nil, fmt.Errorf("the stored founding of the cluster: %w", err)
+		}
+	}
 	var marks []SegmentMark
 	for _, id := range slices.Sorted(maps.Keys(l.groups)) {
 		g := l.groups[id]

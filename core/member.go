@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -177,14 +178,14 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 }
 
 func (s *Shard) createMember(g model.Group, version uint64) {
-	id, _ := s.replicaHere(&g)
+	id, here := s.replicaHere(&g)
+	assert.That(here, "a node creates only its own replicas")
 	g.Founders = s.recovery.Founders(&g, id)
 	d := definition{g, version}
 	s.follower.seen = max(s.follower.seen, version)
 	s.journal.write(JournalRecord{Type: RecordGroup, Group: g.ID, Payload: wire.Pieces{wire.Encode(&d)}}, false)
-	if err := s.addMember(d, replica.NewLoader(g, id)); err != nil {
-		panic(err) // a fresh replica has nothing that could be wrong
-	}
+	err := s.addMember(d, replica.NewLoader(g, id))
+	assert.NoError(err, "a replica without stored state starts")
 }
 
 // dropMembers removes replicas for good. They are sorted by group.

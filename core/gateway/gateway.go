@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
@@ -155,7 +156,9 @@ func askFor[T call.Response](g *Gateway, rq *request, group model.GroupID, req c
 			g.reply(rq, nil, err)
 			return
 		}
-		typed, _ := resp.(T) // Answer has checked it; a response without content may be nil
+		// Answer has compared the response with the request's row. A response without content may be nil.
+		typed, ok := resp.(T)
+		assert.That(ok || resp == nil, "a caller expects the response that its request's row declares")
 		then(typed)
 	})
 }

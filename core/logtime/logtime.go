@@ -17,7 +17,6 @@ package logtime
 import (
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -56,6 +55,14 @@ const (
 	maxSkew = model.Wall(model.DefaultMaxSkew)
 )
 
+// Reading is what a leader's clocks show at one moment.
+type Reading struct {
+	Mono            model.Mono
+	Wall            model.Wall
+	WallTrusted     bool
+	LastForwardStep model.Wall // when the wall clock last stepped forward; 0: never
+}
+
 // Source gives a leader's entries their times.
 type Source struct {
 	base  model.Wall // the last trusted time; before that, the log's time
@@ -63,38 +70,38 @@ type Source struct {
 }
 
 // NewSource is for a leader that begins now, with a log that has come to this time.
-func NewSource(h group.Host, log model.Wall) Source { return Source{base: log, since: h.Now()} }
+func NewSource(now model.Mono, log model.Wall) Source { return Source{base: log, since: now} }
 
 // Stamp is the time of the next entry, given the clock as it will be before it.
-func (s *Source) Stamp(h group.Host, log *Clock) (at model.Wall, untrusted bool) {
-	elapsed := model.Wall(max(0, h.Now()-s.since))
+func (s *Source) Stamp(now Reading, log *Clock) (at model.Wall, untrusted bool) {
+	elapsed := model.Wall(max(0, now.Mono-s.since))
 	expected := s.base + elapsed
-	if !h.WallTrusted() || !log.Untrusted && steppedSince(h, log.Time) {
+	if !now.WallTrusted || !log.Untrusted && now.steppedSince(log.Time) {
 		return max(log.Time, expected), true
 	}
-	at = h.Wall()
+	at = now.Wall
 	if slowed := expected - elapsed/catchUpShare; slowed-at > maxSkew {
 		at = slowed
 	}
-	s.base, s.since = at, h.Now()
+	s.base, s.since = at, now.Mono
 	return max(log.Time, at), false
 }
 
-func steppedSince(h group.Host, t model.Wall) bool {
-	return t < h.LastForwardStep()-maxSkew
+func (r Reading) steppedSince(t model.Wall) bool {
+	return t < r.LastForwardStep-maxSkew
 }
 
 // NeedsEntry reports whether the leader should propose an entry only for its time. An idle log must
 // record a step before a restart makes it look like downtime, and must resume aging afterwards.
-func (s *Source) NeedsEntry(h group.Host, log *Clock) bool {
-	at, untrusted := s.Stamp(h, log)
-	return untrusted != log.Untrusted || !untrusted && at-h.Wall() > maxSkew && at-log.Time >= recordAheadEvery
+func (s *Source) NeedsEntry(now Reading, log *Clock) bool {
+	at, untrusted := s.Stamp(now, log)
+	return untrusted != log.Untrusted || !untrusted && at-now.Wall > maxSkew && at-log.Time >= recordAheadEvery
 }
 
 // UncountedAge returns how long this leader has seen the log's age stand still.
-func (s *Source) UncountedAge(h group.Host, log *Clock) model.Wall {
+func (s *Source) UncountedAge(now model.Mono, log *Clock) model.Wall {
 	if !log.Untrusted {
 		return 0
 	}
-	return model.Wall(max(0, h.Now()-s.since))
+	return model.Wall(max(0, now-s.since))
 }

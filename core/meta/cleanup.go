@@ -42,6 +42,7 @@ func (s *state) followChunks(of *model.Topic) {
 	partitions := uint32(len(of.Partitions))
 	switch old, ok := s.Topic(model.ChunkTopicName(of.Name)); {
 	case !ok && of.Cleanup.Compacts():
+		// Whether this fails depends on the stored log, and replay must give the same state as ever.
 		_ = s.createTopic(&call.CreateTopic{Name: model.ChunkTopicName(of.Name), Partitions: partitions,
 			Settings: hiddenSettings(of)})
 	case ok && uint32(len(old.Partitions)) < partitions:

@@ -364,25 +364,25 @@ func (s *state) movePartition(r *call.MovePartition) *model.Error {
 
 // reportChange records how far a group's leader has carried a change. One that
 // is over already is no error: reports are repeated.
-func (s *state) reportChange(r *call.ReportChange) *model.Error {
+func (s *state) reportChange(r *call.ReportChange) {
 	old, ok := s.Group(r.Group)
 	if !ok || old.Change.ID != r.Change {
-		return nil
+		return
 	}
 	g := *old
 	if r.Cancel {
 		g.Change.Canceled = true
 		s.putGroup(&g)
-		return nil
+		return
 	}
 	if r.Removed {
 		g.Change.Removed = true
 		s.putGroup(&g)
-		return nil
+		return
 	}
 	if r.GivenUp {
 		s.giveUp(&g)
-		return nil
+		return
 	}
 	c := g.Change
 	g.Change, g.Replicas = model.Change{}, nil
@@ -409,10 +409,9 @@ func (s *state) reportChange(r *call.ReportChange) *model.Error {
 	}
 	if s.reconciler.Active() {
 		s.startForced(&g)
-		return nil
+		return
 	}
 	s.startNeeds()
-	return nil
 }
 
 // reportOut replaces a replica that is out of its group. What the leader saw may be over:

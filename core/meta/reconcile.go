@@ -51,7 +51,7 @@ func (s *state) reconcile(r *call.Reconcile) {
 		}
 	}
 	for i := range reports {
-		_ = s.reportChange(&reports[i]) // it ignores an outdated report and never fails
+		s.reportChange(&reports[i]) // it ignores an outdated report
 	}
 }
 

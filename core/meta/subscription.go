@@ -19,7 +19,8 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 		return err
 	}
 	ref, settings := r.Topic+"/"+r.Name, subscriptionDefaults(r.Settings)
-	settings.Push, _ = model.Push{}.Patch(settings.Push) // validate has checked it
+	// The leader refuses invalid push settings. A stored entry is not validated again, so its error is not asserted.
+	settings.Push, _ = model.Push{}.Patch(settings.Push)
 	if s.expiresGroupSubscriptions() {
 		settings = withGroupExpiry(settings)
 	}

@@ -22,8 +22,8 @@ type ages struct {
 
 func (l *leader) ages(h group.Host) ages {
 	a := ages{Clock: l.clock}
-	a.Move(l.source.Stamp(h, &l.clock))
-	a.stoppedFor = min(time.Duration(l.source.UncountedAge(h, &l.clock)), h.Now().Sub(l.stoppedAt))
+	a.Move(l.source.Stamp(group.ReadClocks(h), &l.clock))
+	a.stoppedFor = min(time.Duration(l.source.UncountedAge(h.Now(), &l.clock)), h.Now().Sub(l.stoppedAt))
 	return a
 }
 

@@ -6,11 +6,12 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file connects core/internal/loss to the partition.
+// This file runs the announcer after every entry that may have moved the log start, after a change of the catalog,
+// and when it is due. Package core/internal/loss describes the protocol.
 
 // wakeAnnouncer asks for a Tick if the coordinators may not know the log start.
 func (m *Machine) wakeAnnouncer(h group.Host) {
-	if l := m.lead; l != nil && l.announcer.IsBehind(m.st.readStart()) {
+	if l := m.lead; l != nil && l.announcer.isBehind(m.st.readStart()) {
 		l.announceAt = h.Now()
 		m.wake(h, l.announceAt)
 	}
@@ -18,5 +19,5 @@ func (m *Machine) wakeAnnouncer(h group.Host) {
 
 func (m *Machine) announce(h group.Host) model.Mono {
 	news := call.AnnounceLogStart{Topic: m.cfg.Topic, Partition: m.cfg.Partition, Start: m.st.readStart()}
-	return m.lead.announcer.Advance(h, news, func() { m.wakeAnnouncer(h) })
+	return m.lead.announcer.advance(h, news, func() { m.wakeAnnouncer(h) })
 }

@@ -133,7 +133,7 @@ func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start 
 	if start {
 		flags |= batch.StampStart
 	}
-	at, untrusted := l.source.Stamp(h, &l.clock)
+	at, untrusted := l.source.Stamp(group.ReadClocks(h), &l.clock)
 	switch {
 	case untrusted:
 		flags |= batch.StampUntrusted

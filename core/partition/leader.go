@@ -10,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/compaction"
-	"github.com/tapedeck/tapedeck/core/internal/loss"
 	"github.com/tapedeck/tapedeck/core/logtime"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -60,7 +59,7 @@ type leader struct {
 	lagRoll   time.Duration // the age at which a segment closes for the maximum lag; 0: none
 	lagPages  lagPages
 
-	announcer  loss.Announcer
+	announcer  announcer
 	announceAt model.Mono
 
 	early      []early // wait for their predecessor, in order of arrival
@@ -247,7 +246,7 @@ func (l *leader) cancel(ref group.Ref) {
 
 // propose hands a command over; false: dropped, nothing changed.
 func (m *Machine) propose(h group.Host, ref group.Ref, c command) *proposal {
-	c.at, c.untrusted = m.lead.source.Stamp(h, &m.lead.clock)
+	c.at, c.untrusted = m.lead.source.Stamp(group.ReadClocks(h), &m.lead.clock)
 	c.waitingEnd = waitingEndOf(h, m, &c, ref)
 	data := wire.Encode(&c)
 	if m.lead.broken || !h.Propose(data) {

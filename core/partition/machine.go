@@ -297,7 +297,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 	if t, ok := h.Catalog().TopicByID(m.cfg.Topic); ok {
 		from = max(from, min(t.Created, h.Wall())) // the catalog's time stays ahead after a corrected step
 	}
-	m.lead.source = logtime.NewSource(h, from)
+	m.lead.source = logtime.NewSource(h.Now(), from)
 	m.lead.stoppedAt = h.Now()
 	m.lead.rebuild(&m.st)
 	m.lead.began = m.lead.next

@@ -1,10 +1,10 @@
 package partition
 
 import (
-	"fmt"
 	"iter"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -110,9 +110,7 @@ func (l *packed) remove(at place) {
 func (l *packed) decode(at place) (p *producer) {
 	c := wire.Codec{Buf: l.blocks[at.block].data[at.offset:], Decoding: true}
 	codeProducer(&c, &p)
-	if c.Err != nil {
-		panic(fmt.Sprintf("a packed producer cannot be read: %v", c.Err))
-	}
+	assert.NoError(c.Err, "a packed producer decodes")
 	return p
 }
 

@@ -45,7 +45,7 @@ func (m *Machine) configure(h group.Host) bool {
 
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(h group.Host) {
-	if l := m.lead; l != nil && l.source.NeedsEntry(h, &l.clock) {
+	if l := m.lead; l != nil && l.source.NeedsEntry(group.ReadClocks(h), &l.clock) {
 		m.propose(h, nobody, command{kind: cmdTrim})
 	}
 }
@@ -63,7 +63,7 @@ func (m *Machine) tend(h group.Host) {
 		return
 	}
 	now := l.clock
-	now.Move(l.source.Stamp(h, &l.clock))
+	now.Move(l.source.Stamp(group.ReadClocks(h), &l.clock))
 	if l.activeBytes > 0 && l.activeFirst <= minus(now.Time, m.rollAge()) {
 		h.Probe(probe.SegmentRolledByAge)
 		m.proposeRoll(h)
@@ -99,7 +99,7 @@ func (m *Machine) forgetSome(h group.Host) bool {
 		return l.expiring
 	}
 	now := l.clock
-	now.Move(l.source.Stamp(h, &l.clock))
+	now.Move(l.source.Stamp(group.ReadClocks(h), &l.clock))
 	silent, since := minus(now.Aged, model.CrowdedExpiry), model.Wall(math.MinInt64)
 	left := m.st.producers.len()/10 + 1
 	for p := range m.st.producers.all() {
@@ -163,7 +163,7 @@ func (m *Machine) rollAge() time.Duration {
 func (m *Machine) due(h group.Host) model.Mono {
 	l := m.lead
 	now := l.clock
-	now.Move(l.source.Stamp(h, &l.clock))
+	now.Move(l.source.Stamp(group.ReadClocks(h), &l.clock))
 	wait := time.Duration(-1)
 	sooner := func(passed model.Wall, age time.Duration) {
 		d := min(tendMax, max(tendMin, age-time.Duration(max(0, passed))))

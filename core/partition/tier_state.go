@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/group"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -85,6 +86,8 @@ func (m *Machine) applyTier(h group.Host, c *command) {
 			}
 			s.remote.Trim(c.cut)
 		}
+	default:
+		assert.That(false, "every kind of command that decodes has an effect")
 	}
 }
 

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -49,5 +50,7 @@ func (m *Machine) handleTimes(h group.Host, ref group.Ref, req call.Request) {
 		}
 		m.propose(h, nobody, command{kind: cmdIndexTimes, times: req.Spans})
 		h.Reply(ref, &call.Done{}, nil)
+	default:
+		assert.That(false, "every request about the time index is answered")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
 )
@@ -95,7 +96,8 @@ func (r *Replica) Campaign() bool {
 	}
 	// It does nothing while unpromotable or with membership changes unapplied, and says
 	// nothing of it.
-	_ = r.rn.Campaign()
+	err := r.rn.Campaign()
+	assert.NoError(err, "raft takes a local request to campaign")
 	r.s.Touched(r.cfg.Group.ID)
 	return true
 }

@@ -90,7 +90,7 @@ func (m *Machine) untilAge(h group.Host, at model.Wall) model.Mono {
 // age returns the age clock of an entry that is proposed now.
 func (m *Machine) age(h group.Host) model.Wall {
 	clock := m.lead.clock
-	clock.Move(m.lead.source.Stamp(h, &clock))
+	clock.Move(m.lead.source.Stamp(group.ReadClocks(h), &clock))
 	return clock.Aged
 }
 

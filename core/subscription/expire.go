@@ -32,7 +32,7 @@ const (
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(h group.Host) {
 	m.groups.RecordClock(h)
-	if l := m.lead; l != nil && m.state.Len() > 0 && l.source.NeedsEntry(h, &l.clock) {
+	if l := m.lead; l != nil && m.state.Len() > 0 && l.source.NeedsEntry(group.ReadClocks(h), &l.clock) {
 		m.propose(h, &state.UseCommand{}) // no subscription has the ID 0
 	}
 }

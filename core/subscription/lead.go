@@ -113,7 +113,7 @@ func newLead(h group.Host, clock logtime.Clock) *lead {
 		subscriptions: map[model.SubscriptionID]*leadSubscription{},
 		since:         h.Now(),
 		clock:         clock,
-		source:        logtime.NewSource(h, clock.Time),
+		source:        logtime.NewSource(h.Now(), clock.Time),
 		wakeAt:        model.Never,
 	}
 }
@@ -167,7 +167,7 @@ func (ls *leadSubscription) leavingNow(m model.MemberID) bool {
 func (m *Machine) propose(h group.Host, c state.Command, waits ...*wait) bool {
 	l := m.lead
 	l.sequence++
-	at, untrusted := l.source.Stamp(h, &l.clock)
+	at, untrusted := l.source.Stamp(group.ReadClocks(h), &l.clock)
 	e := state.Entry{
 		Header:  state.Header{Origin: l.origin, Sequence: l.sequence, At: at, Untrusted: untrusted},
 		Command: m.withReason(h, c, waits),

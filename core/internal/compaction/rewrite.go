@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -138,8 +139,8 @@ func (r *rewriter) rewriteBatch(v batch.View, first, end int) {
 	compress := v.Compression() != batch.None || size > len(v)
 	slicer := batch.Slicer{Unpack: r.unpack}
 	for _, run := range runs {
-		// The batch has been decoded, so this cannot fail.
-		part, _ := slicer.Run([]batch.View{v}, v.Base()+model.Offset(run.from), v.Base()+model.Offset(run.to))
+		part, err := slicer.Run([]batch.View{v}, v.Base()+model.Offset(run.from), v.Base()+model.Offset(run.to))
+		assert.NoError(err, "messages that have been decoded can be cut out of their batch")
 		r.add(part, fates[run.from:run.to])
 		if compress {
 			r.open.Compressed = true

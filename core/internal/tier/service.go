@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -89,7 +90,8 @@ func New(cfg Config) *Service {
 func run[T any](s *Service, g model.GroupID, job func(model.ObjectStore, Segments) (T, error), done func(T, error)) {
 	s.lastJob++
 	s.jobs[s.lastJob] = func(result any, err error) {
-		value, _ := result.(T)
+		value, ok := result.(T)
+		assert.That(ok || result == nil, "a job ends with its own result, or with none")
 		done(value, err)
 	}
 	s.Start(s.lastJob, g, func(store model.ObjectStore, local Segments) (any, error) { return job(store, local) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -133,7 +134,8 @@ func (l *layout) scan(local Segments, end model.Offset, blockBytes, objectBytes 
 			l.blocks = append(l.blocks, block{from: size})
 			hash.Reset()
 		}
-		_, _ = hash.Write(v) // never fails
+		_, err := hash.Write(v)
+		assert.NoError(err, "a hash takes all bytes")
 		b := &l.blocks[len(l.blocks)-1]
 		b.end, b.lastTime, b.to, b.hash = v.Next(), v.AppendTime(), next, hash.Sum64()
 		l.ref.End, l.ref.LastTime, size = v.Next(), v.AppendTime(), next

@@ -100,7 +100,7 @@ func (g *consumerGroup) codeLosses(c *wire.Codec) {
 // age returns the time of the age clock that an entry would have now. The log's clock moves only with entries.
 func (m *Machine) age(h group.Host) model.Wall {
 	clock := m.lead.clock
-	clock.Move(m.lead.source.Stamp(h, &clock))
+	clock.Move(m.lead.source.Stamp(group.ReadClocks(h), &clock))
 	return clock.Aged
 }
 

@@ -134,7 +134,7 @@ func (m *Machine) DecodeSnapshot(snapshot []byte) (install func(), _ error) {
 
 // LeaderStart implements group.Machine.
 func (m *Machine) LeaderStart(h group.Host) {
-	m.lead = &lead{clock: m.state.clock, source: logtime.NewSource(h, m.state.clock.Time), wakeAt: model.Never,
+	m.lead = &lead{clock: m.state.clock, source: logtime.NewSource(h.Now(), m.state.clock.Time), wakeAt: model.Never,
 		pruneAt: model.Never, waits: map[group.Ref]*wait{}, proposed: map[uint64]*wait{}}
 	// Heartbeats are not replicated. Timers from an earlier leadership are stale, so watch starts all of them anew.
 	for _, g := range m.state.groups {
@@ -183,7 +183,7 @@ func (m *Machine) propose(h group.Host, c *command) bool {
 	l.sequence++
 	c.origin = l.origin
 	c.sequence = l.sequence
-	c.at, c.untrusted = l.source.Stamp(h, &l.clock)
+	c.at, c.untrusted = l.source.Stamp(group.ReadClocks(h), &l.clock)
 	accepted := h.Propose(wire.Encode(c))
 	if !accepted {
 		return false
@@ -194,7 +194,7 @@ func (m *Machine) propose(h group.Host, c *command) bool {
 
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(h group.Host) {
-	if l := m.lead; l != nil && len(m.state.groups) > 0 && l.source.NeedsEntry(h, &l.clock) {
+	if l := m.lead; l != nil && len(m.state.groups) > 0 && l.source.NeedsEntry(group.ReadClocks(h), &l.clock) {
 		m.propose(h, &command{kind: kindPrune})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -169,6 +170,8 @@ func (a *Acknowledgement) add(p model.Partition, r run) {
 		c.Offsets, c.Deliveries = r.appendTo(c.Offsets, c.Deliveries, p)
 	case *call.ExtendLease:
 		c.Offsets, c.Deliveries = r.appendTo(c.Offsets, c.Deliveries, p)
+	default:
+		assert.That(false, "an acknowledgement consists of acks, nacks and extensions")
 	}
 }
 

@@ -1,32 +1,31 @@
-package loss
+package partition
 
 import (
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
-
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-const retryPause = time.Second
+const announceRetryPause = time.Second
 
-// Announcer tells the coordinators of one partition's log start, during one leadership. Its zero value is ready.
-type Announcer struct {
+// announcer tells the coordinators of one partition's log start, during one leadership. Its zero value is ready.
+type announcer struct {
 	confirmed []model.Offset // by coordinator
 	announced model.Offset   // the start that all of them have confirmed
 	calls     int            // under way
 	retryAt   model.Mono
 }
 
-// IsBehind reports whether a coordinator may not know of a log start yet.
-func (a *Announcer) IsBehind(start model.Offset) bool { return a.announced < start }
+// isBehind reports whether a coordinator may not know of a log start yet.
+func (a *announcer) isBehind(start model.Offset) bool { return a.announced < start }
 
-// Advance sends the calls that are due, and returns when to run it again. When those calls have ended, wake is
+// advance sends the calls that are due, and returns when to run it again. When those calls have ended, wake is
 // called to run it at once.
-func (a *Announcer) Advance(h group.Host, news call.AnnounceLogStart, wake func()) model.Mono {
+func (a *announcer) advance(h group.Host, news call.AnnounceLogStart, wake func()) model.Mono {
 	catalog := h.Catalog()
-	if !a.IsBehind(news.Start) || a.calls > 0 || catalog == nil {
+	if !a.isBehind(news.Start) || a.calls > 0 || catalog == nil {
 		return model.Never
 	}
 	if topic, exists := catalog.TopicByID(news.Topic); !exists || topic.IsHidden() {
@@ -54,7 +53,7 @@ func (a *Announcer) Advance(h group.Host, news call.AnnounceLogStart, wake func(
 			if err == nil {
 				a.confirmed[i] = news.Start
 			} else {
-				a.retryAt = h.Now().Add(retryPause)
+				a.retryAt = h.Now().Add(announceRetryPause)
 			}
 			a.calls--
 			if a.calls == 0 {

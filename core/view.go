@@ -303,6 +303,9 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
 		}
+		if compat.PlansRecovery(body) {
+			continue
+		}
 		needed, err := compat.OfCall(body)
 		if v.CallVersion = max(v.CallVersion, needed); err != nil {
 			c.Fail(err)

@@ -73,6 +73,13 @@ func OfSnapshot(g model.GroupID, data []byte) (Version, error) {
 	return f.Since(uint32(data[0]))
 }
 
+// PlansRecovery reports whether an encoded request or response is one of those that plan a recovery. They are never
+// stored, and a node without a cluster, whose packets declare no version, sends them too.
+func PlansRecovery(data []byte) bool {
+	const firstKind, lastKind = 172, 175
+	return len(data) > 0 && firstKind <= data[0] && data[0] <= lastKind
+}
+
 // OfCall returns the cluster version needed to decode an encoded request or response.
 func OfCall(data []byte) (Version, error) {
 	ofFields, data, err := CutTaggedPrefix(data)

@@ -19,7 +19,7 @@ type fixture struct {
 }
 
 func newFixture(sessions, bytes int) *fixture {
-	return &fixture{Cache: NewFetchSessions(FetchUsage{Sessions: sessions, Bytes: bytes})}
+	return &fixture{FetchSessions: NewFetchSessions(FetchUsage{Sessions: sessions, Bytes: bytes})}
 }
 
 func sessionRequest(id, epoch int32, partitions int) *kmsg.FetchRequest {
@@ -113,7 +113,7 @@ func TestASessionCannotOutgrowTheLimits(t *testing.T) {
 	longNames := sessionRequest(f.open(""), 1, 1000)
 	longNames.Topics[0].Topic = strings.Repeat("n", 30_000)
 	f.expect(t, "", longNames, kafka.FetchSessionIDNotFound)
-	if got := f.Stats().Usage; got != (FetchUsage{}) {
+	if got := f.Stats().FetchUsage; got != (FetchUsage{}) {
 		t.Errorf("%+v is left", got)
 	}
 }

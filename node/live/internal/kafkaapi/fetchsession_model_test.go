@@ -42,7 +42,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				pauses := []time.Duration{openedIdle - 1, openedIdle, continuedIdle - 1}
 				w.now = w.now.Add(rapid.SampledFrom(pauses).Draw(t, "pause"))
 			},
-			"": func(t *rapid.T) { checkUsage(t, w.Cache) },
+			"": func(t *rapid.T) { checkUsage(t, w.FetchSessions) },
 		})
 		for _, c := range w.consumers {
 			c.loseResponse()
@@ -273,7 +273,7 @@ func checkUsage(t *rapid.T, c *FetchSessions) {
 		total.add(FetchUsage{1, s.bytes()})
 		owned[s.owner] = FetchUsage{owned[s.owner].Sessions + 1, owned[s.owner].Bytes + s.bytes()}
 	}
-	if total != c.stats.Usage || !total.hasRoom(FetchUsage{}, c.limit) || len(owned) != len(c.owners) {
+	if total != c.stats.FetchUsage || !total.hasRoom(FetchUsage{}, c.limit) || len(owned) != len(c.owners) {
 		t.Fatalf("the sessions take %+v, and the cache says %+v", total, c.stats)
 	}
 	for o, used := range owned {

@@ -80,7 +80,7 @@ func TestJoiningNodeGreetsAMemberThatSpokeFirst(t *testing.T) {
 	r.until("a founding", func() bool { return len(r.founded()) == 2 })
 	member := r.nodes["n1"].s
 	member.effects = nil
-	member.sendHello(member.peers.get("n2"), true)
+	member.handshake.sendHello(member.peers.get("n2"), true)
 	greeting := Packet{From: "n1", Data: member.effects[0].(Send).Data.Join()}
 
 	joining := New(Config{Self: "n3", Join: true, Peers: []model.Node{{ID: "n3", Address: "n3"}}})

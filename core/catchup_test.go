@@ -33,14 +33,14 @@ func (c fakeCatalog) Groups() []*model.Group {
 
 // fakeNode is node "a". The metadata leader has version 5.
 type fakeNode struct {
-	now                         model.Mono
-	version                     uint64
-	change                      model.Change
-	isAlone, isBehind, isBroken bool
-	isWiped, isLost             bool
-	missing                     []model.NodeID
-	refusal                     *model.Error
-	responses                   []func()
+	now               model.Mono
+	version           uint64
+	change            model.Change
+	isAlone, isBroken bool
+	isWiped, isLost   bool
+	missing           []model.NodeID
+	refusal           *model.Error
+	responses         []func()
 }
 
 func (n *fakeNode) Now() model.Mono  { return n.now }
@@ -52,7 +52,7 @@ func (*fakeNode) Leads(model.GroupID) bool { return false }
 func (n *fakeNode) IsUp(r model.Replica) bool {
 	return (r.Node == "a" && !n.isWiped) || (r.Node != "a" && !n.isAlone)
 }
-func (n *fakeNode) Follows(g model.GroupID) bool { return g == model.MetaGroup || !n.isBehind }
+func (*fakeNode) Follows(model.GroupID) bool     { return true }
 func (n *fakeNode) IsDamaged(model.GroupID) bool { return n.isBroken }
 
 func (n *fakeNode) Call(g model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
@@ -82,7 +82,6 @@ func (n *fakeNode) run(t *CatchUpTracker, d time.Duration) {
 func TestReadiness(t *testing.T) {
 	self := []model.NodeID{"a"}
 	noLeader := model.Errorf(model.Unavailable, "no leader")
-	unknownCall := model.Errorf(model.Unimplemented, "a coordinator does not serve this")
 	rebuild := model.Change{Add: model.Replica{ID: 4, Node: "a"}, Remove: 1}
 	for name, c := range map[string]struct {
 		node         fakeNode
@@ -97,8 +96,6 @@ func TestReadiness(t *testing.T) {
 		"an old catalog":                 {fakeNode{version: 4}, false, false},
 		"no leader":                      {fakeNode{version: 5, refusal: noLeader}, false, false},
 		"no quorum":                      {fakeNode{version: 5, isAlone: true}, false, true},
-		"an older leader":                {fakeNode{version: 5, refusal: unknownCall}, true, true},
-		"an older leader, and a lag":     {fakeNode{version: 5, refusal: unknownCall, isBehind: true}, false, false},
 		"damage that awaits its repair":  {fakeNode{version: 5, missing: self, isBroken: true}, true, true},
 	} {
 		tracker := NewCatchUpTracker(&c.node)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/upgrade"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
@@ -303,11 +305,8 @@ func TestWrongHellos(t *testing.T) {
 		r := newRig(t, 2, Limits{})
 		n := r.nodes["n1"]
 		n.start()
-		c := wire.Codec{}
-		(&header{from: model.Incarnation{Disk: 2, Boot: 1 << 30}, wall: r.instant().Wall}).Code(&c)
-		item(&c, itemHello)
-		h.Code(&c)
-		n.step(Packet{From: "n2", Data: c.Sealed().Join()})
+		h.versions = upgrade.Advertisement{Supported: compat.Latest(), Prepared: compat.Floor}
+		n.greet(h)
 		r.run(time.Second)
 		if founded := n.s.founding != nil; founded != (name == "") {
 			t.Errorf("%s: founded or joined: %v", name, founded)

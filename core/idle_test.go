@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -89,14 +88,8 @@ func TestALeaderThatIsNoneIsFoundOut(t *testing.T) {
 }
 
 // At any age of a pause, followers keep a leader that is there, and an isolated leader steps down.
-func TestHeartbeatsBackOffWithoutElections(t *testing.T) {
-	t.Run("version 5", func(t *testing.T) { testPausesWithoutElections(t, compat.V5) })
-	t.Run("version 6", func(t *testing.T) { testPausesWithoutElections(t, compat.V6) })
-}
-
-func testPausesWithoutElections(t *testing.T, version compat.Version) {
+func TestPausesCauseNoElections(t *testing.T) {
 	r := newRig(t, 3, Limits{})
-	r.cfg.MaxVersion = version
 	r.startAll()
 	r.createTopic("orders", 20, 3)
 	r.run(15 * time.Second)

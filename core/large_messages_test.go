@@ -14,9 +14,8 @@ import (
 )
 
 // wipedRig has a node that needs a snapshot of every group, and splits all snapshots and records that it may.
-func wipedRig(t *testing.T, version compat.Version) (*rig, *rigNode) {
+func wipedRig(t *testing.T) (*rig, *rigNode) {
 	r := newRig(t, 3, Limits{})
-	r.cfg.MaxVersion = version
 	r.cfg.Choice = func(s choice.Site) bool { return s == choice.SnapshotInPieces || s == choice.RecordInParts }
 	r.startAll()
 	r.createTopic("orders", 1, 3)
@@ -36,20 +35,18 @@ func hasTheMessage(n *rigNode) bool {
 	return p.Next() == 1
 }
 
-func TestPiecesAndPartsNeedVersion5(t *testing.T) {
-	for _, version := range []compat.Version{compat.V4, compat.V5} {
-		r, n := wipedRig(t, version)
-		r.until("the rebuilt replica", func() bool { return hasTheMessage(n) })
-		pieces := r.nodes["n1"].s.Load().PiecesSent + r.nodes["n2"].s.Load().PiecesSent
-		hasParts := slices.ContainsFunc(n.records, func(x rigRecord) bool { return x.Type == RecordPart })
-		if want := version >= compat.V5; (pieces > 0) != want || hasParts != want {
-			t.Errorf("version %d: %d pieces were sent, and the journal has parts: %v", version, pieces, hasParts)
-		}
+func TestASnapshotArrivesInPiecesAndIsStoredInParts(t *testing.T) {
+	r, n := wipedRig(t)
+	r.until("the rebuilt replica", func() bool { return hasTheMessage(n) })
+	pieces := r.nodes["n1"].s.Load().PiecesSent + r.nodes["n2"].s.Load().PiecesSent
+	hasParts := slices.ContainsFunc(n.records, func(x rigRecord) bool { return x.Type == RecordPart })
+	if pieces == 0 || !hasParts {
+		t.Errorf("%d pieces were sent, and the journal has parts: %v", pieces, hasParts)
 	}
 }
 
 func TestANodeThatHasNotJoinedRespondsInTheVersionOfTheRequest(t *testing.T) {
-	r, n := wipedRig(t, compat.V5)
+	r, n := wipedRig(t)
 	n.hold = true // it cannot join
 	sender := r.nodes["n1"]
 	p := sender.s.peers.get(n.id)
@@ -88,7 +85,7 @@ func TestANodeThatHasNotJoinedRespondsInTheVersionOfTheRequest(t *testing.T) {
 func TestANodeRecoversFromACrashAfterAnyPart(t *testing.T) {
 	for crashAt := 1; crashAt <= 16; crashAt++ {
 		t.Run(fmt.Sprint("part ", crashAt), func(t *testing.T) {
-			r, n := wipedRig(t, compat.V5)
+			r, n := wipedRig(t)
 			parts := 0
 			r.stop = func(at *rigNode, e Effect) bool {
 				a, isAppend := e.(JournalAppend)

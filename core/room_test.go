@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -22,7 +21,7 @@ func TestIdlePullsLeaveRoomForPublishes(t *testing.T) {
 		r.createTopic("idle", 30, 3)
 		r.createTopic("busy", 3, 3)
 		n := r.nodes["n1"]
-		r.until("the cluster version", func() bool { return compat.Active(n.s.Catalog()) == compat.Latest() })
+
 		r.run(5 * time.Second) // the nodes report their racks
 
 		const pulls = 6

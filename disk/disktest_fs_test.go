@@ -1,4 +1,6 @@
-package disk
+// These are the contract suites of disk and disk/record: the same tests run against every file system and every
+// journal engine.
+package disk_test
 
 import (
 	"bytes"
@@ -8,15 +10,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 // TestFS runs the contract of disk.FS that needs no crash.
 func TestFS(t *testing.T) {
-	makers := map[string]func(t *testing.T) FS{
-		"memory": func(*testing.T) FS { return simdisk.New().FS() },
-		"real": func(t *testing.T) FS {
+	makers := map[string]func(t *testing.T) disk.FS{
+		"memory": func(*testing.T) disk.FS { return simdisk.New().FS() },
+		"real": func(t *testing.T) disk.FS {
 			f, err := osdisk.Open(t.TempDir() + "/made/data")
 			if err != nil {
 				t.Fatal(err)
@@ -25,7 +28,7 @@ func TestFS(t *testing.T) {
 			return f
 		},
 	}
-	cases := map[string]func(t *testing.T, f FS){
+	cases := map[string]func(t *testing.T, f disk.FS){
 		"create, write, read": createWriteRead, "holes and truncation": holesAndTruncation,
 		"folders": folders, "rename": rename, "remove": remove, "bad names": badNames, "free": free,
 	}
@@ -50,7 +53,7 @@ func want(t *testing.T, err, target error) {
 	}
 }
 
-func write(t *testing.T, f FS, name, text string) {
+func write(t *testing.T, f disk.FS, name, text string) {
 	t.Helper()
 	h, err := f.Create(name)
 	must(t, err)
@@ -60,7 +63,7 @@ func write(t *testing.T, f FS, name, text string) {
 	must(t, h.Close())
 }
 
-func read(t *testing.T, f FS, name string) string {
+func read(t *testing.T, f disk.FS, name string) string {
 	t.Helper()
 	h, err := f.Open(name)
 	must(t, err)
@@ -74,7 +77,7 @@ func read(t *testing.T, f FS, name string) string {
 	return string(b)
 }
 
-func names(t *testing.T, f FS, dir string) string {
+func names(t *testing.T, f disk.FS, dir string) string {
 	t.Helper()
 	infos, err := f.ReadDir(dir)
 	must(t, err)
@@ -89,7 +92,7 @@ func names(t *testing.T, f FS, dir string) string {
 	return strings.Join(out, " ")
 }
 
-func createWriteRead(t *testing.T, f FS) {
+func createWriteRead(t *testing.T, f disk.FS) {
 	write(t, f, "a", "hello")
 	if _, err := f.Create("a"); !errors.Is(err, fs.ErrExist) {
 		t.Fatalf("second create: %v", err)
@@ -119,7 +122,7 @@ func createWriteRead(t *testing.T, f FS) {
 	}
 }
 
-func holesAndTruncation(t *testing.T, f FS) {
+func holesAndTruncation(t *testing.T, f disk.FS) {
 	write(t, f, "a", "abcdef")
 	h, err := f.Open("a")
 	must(t, err)
@@ -138,7 +141,7 @@ func holesAndTruncation(t *testing.T, f FS) {
 	}
 }
 
-func folders(t *testing.T, f FS) {
+func folders(t *testing.T, f disk.FS) {
 	must(t, f.MkdirAll("p/q/r"))
 	must(t, f.MkdirAll("p/q/r"))
 	must(t, f.MkdirAll("."))
@@ -168,7 +171,7 @@ func folders(t *testing.T, f FS) {
 	}
 }
 
-func rename(t *testing.T, f FS) {
+func rename(t *testing.T, f disk.FS) {
 	must(t, f.MkdirAll("d"))
 	write(t, f, "a", "new")
 	write(t, f, "b", "old")
@@ -186,7 +189,7 @@ func rename(t *testing.T, f FS) {
 	want(t, f.Rename("a", "b"), fs.ErrNotExist)
 }
 
-func remove(t *testing.T, f FS) {
+func remove(t *testing.T, f disk.FS) {
 	must(t, f.MkdirAll("d"))
 	write(t, f, "d/a", "still readable")
 	h, err := f.Open("d/a")
@@ -204,7 +207,7 @@ func remove(t *testing.T, f FS) {
 	must(t, f.Remove("d"))
 }
 
-func badNames(t *testing.T, f FS) {
+func badNames(t *testing.T, f disk.FS) {
 	for _, name := range []string{"", "/a", "../a", "a/", "a//b", "./a"} {
 		_, err := f.Create(name)
 		want(t, err, fs.ErrInvalid)
@@ -212,7 +215,7 @@ func badNames(t *testing.T, f FS) {
 	}
 }
 
-func free(t *testing.T, f FS) {
+func free(t *testing.T, f disk.FS) {
 	n, err := f.Free()
 	must(t, err)
 	if n == 0 {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
@@ -26,7 +25,7 @@ func (c *cluster) hasLargeCatalog(id model.NodeID) bool {
 // A cluster with a large catalog adds a node, restarts, backs up and restores.
 func TestIntegrationLargeCatalog(t *testing.T) {
 	store := simstore.New()
-	c := newClusterOn(t, 1, core.Config{MaxVersion: compat.V4}, store)
+	c := newClusterOn(t, 1, core.Config{}, store)
 	c.createTopic("orders", 1, 1)
 	settings := model.SubscriptionSettings{Filter: `attributes.k == "` + strings.Repeat("x", 4070) + `"`}
 	for i := range largeCatalogSubscriptions {
@@ -34,20 +33,6 @@ func TestIntegrationLargeCatalog(t *testing.T) {
 			&call.CreateSubscriptionCall{Topic: "orders", Name: fmt.Sprint("s", i), Settings: settings}))
 	}
 	c.add("n2")
-	c.pass(3 * time.Second)
-	if !c.noted("n1: the state of the cluster's metadata has") || !c.noted("n1: cannot send") {
-		t.Errorf("a cluster at version 4 does not report its limit: %q", c.notes)
-	}
-
-	c.cfg.MaxVersion = compat.V5
-	for _, id := range c.names {
-		c.crash(id)
-		c.start(id)
-	}
-	c.pass(time.Second)
-	if _, err := c.call("n1", &call.UpgradeCluster{}); err != nil {
-		t.Fatal(err)
-	}
 	c.until("the catalog on the new node", func() bool { return c.hasLargeCatalog("n2") })
 	c.crash("n2")
 	c.start("n2")

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
@@ -44,16 +43,14 @@ func TestARestartSkipsTheMessagesThatTheCheckpointCovers(t *testing.T) {
 	const indexFile = node.OpenSegmentsFile
 	const messages, messageBytes = 60, 20 << 10
 	for name, test := range map[string]struct {
-		version compat.Version
-		damage  bool
-		skips   bool
+		damage bool
+		skips  bool
 	}{
-		"version 5":       {version: compat.V5, skips: true},
-		"a corrupt index": {version: compat.V5, damage: true},
-		"version 4":       {version: compat.V4},
+		"an intact index": {skips: true},
+		"a corrupt index": {damage: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newClusterWith(t, 1, core.Config{MaxVersion: test.version, Timing: core.Timing{CheckpointAfter: time.Second}})
+			c := newClusterWith(t, 1, core.Config{Timing: core.Timing{CheckpointAfter: time.Second}})
 			c.createTopic("orders", 1, 1)
 			var want []string
 			for i := range messages + 1 {
@@ -67,8 +64,8 @@ func TestARestartSkipsTheMessagesThatTheCheckpointCovers(t *testing.T) {
 
 			n := c.nodes["n1"]
 			saved := slices.ContainsFunc(n.disk.Files(), func(f simdisk.Stat) bool { return f.Name == indexFile })
-			if saved != (test.version >= compat.V5) {
-				t.Errorf("%s exists: %v", indexFile, saved)
+			if !saved {
+				t.Errorf("%s is missing", indexFile)
 			}
 			if test.damage {
 				c.ok(n.disk.FlipBit(indexFile, 200))
@@ -102,16 +99,14 @@ func (c closedOpens) Open(name string) (disk.File, error) {
 func TestARestartOpensNoClosedSegment(t *testing.T) {
 	const segments = 20
 	for name, test := range map[string]struct {
-		version compat.Version
 		harm    func(f disk.FS, file string) error
 		opens   int
 		damaged bool
 	}{
-		"version 7": {version: compat.V7},
-		"version 6": {version: compat.V6, opens: segments},
-		"a missing file": {version: compat.V7, opens: 1, damaged: true,
+		"intact files": {},
+		"a missing file": {opens: 1, damaged: true,
 			harm: func(f disk.FS, file string) error { return f.Remove(file) }},
-		"a truncated file": {version: compat.V7, opens: 1, damaged: true,
+		"a truncated file": {opens: 1, damaged: true,
 			harm: func(f disk.FS, file string) error {
 				opened, err := f.Open(file)
 				if err != nil {
@@ -122,7 +117,7 @@ func TestARestartOpensNoClosedSegment(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The segment list merges its entries, so only the files know their bounds.
-			c := newClusterWith(t, 1, core.Config{MaxVersion: test.version, Timing: core.Timing{CheckpointAfter: time.Second},
+			c := newClusterWith(t, 1, core.Config{Timing: core.Timing{CheckpointAfter: time.Second},
 				Limits: core.Limits{SegmentBytes: 1 << 10, MaxSegments: 8}})
 			c.createTopic("orders", 1, 1)
 			var want []string

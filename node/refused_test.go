@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
@@ -101,19 +103,36 @@ func TestAFolderWithoutIdentityIsRefused(t *testing.T) {
 	}
 }
 
+// failAfterVersion lets the next write of the identity fail once that has a version, which precedes the founding.
+type failAfterVersion struct {
+	disk.FS
+	disk *simdisk.Disk
+}
+
+func (f failAfterVersion) Rename(from, to string) error {
+	if err := f.FS.Rename(from, to); err != nil {
+		return err
+	}
+	if v, err := node.VersionOf(f.FS); err == nil && to == node.IdentityFile && v.Prepared >= compat.Floor {
+		f.disk.Fail(simdisk.OpSync, node.IdentityFile, 1)
+	}
+	return nil
+}
+
 // A crash between the founding's sync and the identity's leaves a journal that
 // knows more than the identity: the next start sets that right.
 func TestACrashBetweenFoundingAndIdentity(t *testing.T) {
-	c := newClusterWith(t, 1, core.Config{MaxVersion: 1}) // later versions also write IDENTITY before the journal
+	c := newCluster(t, 1, core.Limits{})
 	d := simdisk.New()
 	n := c.nodes["n1"]
 	c.crash("n1")
 	n.disk = d
 	var failure error
 	n.fatal = func(err error) { failure, n.host = err, nil; n.life++ }
+	n.wrap = func(f disk.FS) disk.FS { return failAfterVersion{f, d} }
 	c.start("n1")
-	d.Fail(simdisk.OpSync, "IDENTITY", 1)
 	c.until("the founding", func() bool { return failure != nil })
+	n.wrap = nil
 	if n.fatal = nil; !strings.Contains(failure.Error(), "IDENTITY") {
 		t.Fatal(failure)
 	}

@@ -139,9 +139,9 @@ func TestNewerPacketsAreCountedAndLogged(t *testing.T) {
 	}
 }
 
-// upgradable returns a version 1 cluster whose nodes all run the latest release.
+// upgradable returns a cluster at the floor whose nodes all run the latest release.
 func upgradable(t *testing.T) *cluster {
-	c := newClusterWith(t, 3, core.Config{MaxVersion: compat.V1})
+	c := newClusterWith(t, 3, core.Config{MaxVersion: compat.Floor})
 	c.createTopic("orders", 1, 3)
 	c.cfg.MaxVersion = compat.Latest()
 	for _, id := range c.names {
@@ -155,11 +155,11 @@ func upgradable(t *testing.T) *cluster {
 func TestDryRunKeepsRollbackPossible(t *testing.T) {
 	c := upgradable(t)
 	plan := must[*call.UpgradeClusterResult](t)(c.call("n2", &call.UpgradeCluster{DryRun: true}))
-	if plan.From != compat.V1 || plan.To != compat.Latest() {
+	if plan.From != compat.Floor || plan.To != compat.Latest() {
 		t.Errorf("plan = %+v", plan)
 	}
 	c.pass(5 * time.Second)
-	c.cfg.MaxVersion = compat.V1
+	c.cfg.MaxVersion = compat.Floor
 	for _, id := range c.names {
 		c.crash(id)
 		if err := c.tryStart(id); err != nil {
@@ -176,11 +176,11 @@ func TestInterruptedUpgradeNamesTheNodeAndResumes(t *testing.T) {
 		t.Fatalf("UpgradeCluster = %v", err)
 	}
 	c.crash("n3")
-	c.nodes["n3"].stuck, c.cfg.MaxVersion = false, compat.V1
+	c.nodes["n3"].stuck, c.cfg.MaxVersion = false, compat.Floor
 	c.start("n3")
 	c.pass(5 * time.Second)
 	c.publish("n3", "orders", "k", "the node that rolled back still serves")
-	if v := c.load("n1").ClusterVersion; v != compat.V1 || !c.noted("node n3 needs a newer release") {
+	if v := c.load("n1").ClusterVersion; v != compat.Floor || !c.noted("node n3 needs a newer release") {
 		t.Fatalf("cluster version %d; log %q", v, c.notes)
 	}
 	c.crash("n3")
@@ -190,7 +190,7 @@ func TestInterruptedUpgradeNamesTheNodeAndResumes(t *testing.T) {
 }
 
 // The version reaches IDENTITY before the bootstrap record reaches the journal. If the
-// node crashes in between and later joins a version 1 cluster, it must not upgrade that cluster.
+// node crashes in between and later joins a cluster at the floor, it must not upgrade that cluster.
 func TestInterruptedBootstrapLeavesNoVersion(t *testing.T) {
 	alone := newCluster(t, 1, core.Limits{})
 	alone.crash("n1")
@@ -209,7 +209,7 @@ func TestInterruptedBootstrapLeavesNoVersion(t *testing.T) {
 	c.start("n1")
 	c.until("n1 to join", func() bool { return c.nodes["n1"].host.Shard().Ready() })
 	for _, id := range c.names {
-		if v, err := node.VersionOf(c.nodes[id].disk.FS()); v.Prepared != compat.V1 || err != nil {
+		if v, err := node.VersionOf(c.nodes[id].disk.FS()); v.Prepared != compat.Floor || err != nil {
 			t.Errorf("%s: %+v, %v", id, v, err)
 		}
 	}
@@ -229,7 +229,7 @@ func TestOtherClusterDoesNotEndRollback(t *testing.T) {
 	c.start("n3")
 	c.pass(10 * time.Second)
 	for _, id := range []model.NodeID{"n1", "n2"} {
-		if v := c.load(id).PreparedVersion; v != compat.V1 || !c.noted("cluster") {
+		if v := c.load(id).PreparedVersion; v != compat.Floor || !c.noted("cluster") {
 			t.Errorf("%s prepared for version %d; log %q", id, v, c.notes)
 		}
 	}

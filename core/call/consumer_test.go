@@ -2,39 +2,44 @@ package call
 
 import (
 	"testing"
-
-	"github.com/tapedeck/tapedeck/core/compat"
 )
 
-func TestAConsumerKeepsItsKindAtEveryVersion(t *testing.T) {
+func TestAPullKeepsTheKindThatItStates(t *testing.T) {
 	detached, buffered := &Detached{}, Buffered{On: true}
-	for _, c := range []struct {
-		pull     Pull
-		beforeV6 Consumer
-	}{
-		{Pull{Consumer: ConsumerNative, PullSequence: 1}, ConsumerNative},
-		{Pull{Consumer: ConsumerPush, Detached: detached}, ConsumerPush},
-		{Pull{Consumer: ConsumerDetached, Detached: detached, PullSequence: 1}, ConsumerDetached},
-		{Pull{Consumer: ConsumerPubSubPull, Detached: detached, Buffered: buffered}, ConsumerPush},
-		{Pull{Consumer: ConsumerPubSubStream, Detached: detached, Buffered: buffered, PullSequence: 1}, ConsumerDetached},
-		{Pull{Consumer: ConsumerShare, Detached: detached, Buffered: buffered}, ConsumerPush},
+	for _, pull := range []Pull{
+		{Consumer: ConsumerNative, PullSequence: 1},
+		{Consumer: ConsumerPush, Detached: detached},
+		{Consumer: ConsumerDetached, Detached: detached, PullSequence: 1},
+		{Consumer: ConsumerPubSubPull, Detached: detached, Buffered: buffered},
+		{Consumer: ConsumerPubSubStream, Detached: detached, Buffered: buffered, PullSequence: 1},
+		{Consumer: ConsumerShare, Detached: detached, Buffered: buffered},
 	} {
-		if err := CheckConsumer(&c.pull); err != nil {
-			t.Errorf("kind %d: %v", c.pull.Consumer, err)
+		if err := CheckConsumer(&pull); err != nil {
+			t.Errorf("kind %d: %v", pull.Consumer, err)
 		}
-		for version := compat.V1; version <= compat.Latest(); version++ {
-			stated, b := EncodeConsumer(&c.pull, version)
-			want := c.pull.Consumer
-			if version < compat.V6 {
-				want = c.beforeV6
-			}
-			if got := DecodeConsumer(stated, c.pull.Detached != nil, c.pull.PullSequence, b); got != want {
-				t.Errorf("kind %d arrives as %d at version %d; want %d", c.pull.Consumer, got, version, want)
-			}
-			isStated := stated == c.pull.Consumer && b == c.pull.Buffered
-			if (version >= compat.V7 && !isStated) || (version < compat.V7 && stated != ConsumerNative) {
-				t.Errorf("kind %d is sent as %d with %+v at version %d", c.pull.Consumer, stated, b, version)
-			}
+		if got := pull.ConsumerKind(); got != pull.Consumer {
+			t.Errorf("kind %d arrives as %d", pull.Consumer, got)
+		}
+	}
+}
+
+// Log entries from before cluster version 7 state no kind.
+func TestAnUnstatedKindFollowsFromTheOtherFields(t *testing.T) {
+	for _, c := range []struct {
+		isDetached bool
+		sequence   uint64
+		buffered   Buffered
+		want       Consumer
+	}{
+		{sequence: 1, want: ConsumerNative},
+		{isDetached: true, want: ConsumerPush},
+		{isDetached: true, sequence: 1, want: ConsumerDetached},
+		{isDetached: true, buffered: Buffered{On: true}, want: ConsumerPubSubPull},
+		{isDetached: true, sequence: 1, buffered: Buffered{On: true, Stream: 1}, want: ConsumerPubSubStream},
+		{isDetached: true, buffered: Buffered{On: true, Stream: 1}, want: ConsumerShare},
+	} {
+		if got := DecodeConsumer(ConsumerNative, c.isDetached, c.sequence, c.buffered); got != c.want {
+			t.Errorf("%+v: got kind %d", c, got)
 		}
 	}
 }

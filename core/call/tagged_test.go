@@ -39,7 +39,7 @@ func TestACallCarriesTaggedFields(t *testing.T) {
 		if v, err := compat.OfCall(data); v != compat.V4 || err != nil {
 			t.Errorf("%T needs version %d (%v)", req, v, err)
 		}
-		if got := FeatureOf(req); got != (compat.Feature{Name: "joining", Since: compat.V4}) {
+		if got := PropertiesOf(req).Feature(); got != (compat.Feature{Name: "joining", Since: compat.V4}) {
 			t.Errorf("%T has the gate %+v", req, got)
 		}
 		for n := range len(data) {

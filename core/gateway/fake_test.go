@@ -1,12 +1,17 @@
 package gateway
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
+	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,7 +21,7 @@ type fake struct {
 	g         *Gateway
 	now       model.Mono
 	version   uint64
-	cluster   compat.Version // 0: version 1
+	cluster   compat.Version // 0: compat.Floor
 	topics    []*model.Topic
 	subs      []*model.Subscription
 	groups    []*model.Group
@@ -29,6 +34,8 @@ type fake struct {
 	hangs     bool         // the disk here
 	lowDisk   model.NodeID
 	producers map[model.ProducerID]model.Epoch // latest epochs given
+
+	table watch.Table
 
 	asks      []try
 	statuses  int // calls of Status
@@ -79,7 +86,7 @@ func (f *fake) Catalog() call.Catalog {
 	if f.none {
 		return nil
 	}
-	return catalog{f}
+	return catalog{f: f}
 }
 func (f *fake) Leader(g model.GroupID) (model.NodeID, bool) { n, ok := f.leaders[g]; return n, ok }
 func (f *fake) Holds(g model.GroupID, r *call.Read) bool    { return r.Offset < f.held[g] }
@@ -88,7 +95,9 @@ func (f *fake) Reachable(n model.NodeID) bool               { return !f.down[n] 
 func (f *fake) DiskHangs() bool                             { return f.hangs }
 func (f *fake) DiskLow(n model.NodeID) bool                 { return n == f.lowDisk }
 func (f *fake) Ask(to model.NodeID, ask uint64, g model.GroupID, req call.Request) {
-	f.asks = append(f.asks, try{to, ask, g, req})
+	if !isWatch(req) {
+		f.asks = append(f.asks, try{to, ask, g, req})
+	}
 }
 func (f *fake) Status() []call.GroupStatus {
 	f.statuses++
@@ -102,7 +111,42 @@ func (f *fake) Reply(id uint64, result call.ClientResult, err *model.Error) {
 	f.replies[id] = reply{result, err}
 }
 
-type catalog struct{ f *fake }
+// Submit runs a job at once.
+func (*fake) Submit(j *work.Job) {
+	if j.Run != nil {
+		j.Run()
+	}
+	j.Done()
+}
+
+func (*fake) InTransit(model.NodeID, *uint64) bool       { return false }
+func (*fake) Responsive(model.NodeID) bool               { return true }
+func (*fake) Versions(*model.Node) (_, _ compat.Version) { return 0, 0 }
+func (*fake) Ping(model.NodeID, model.Mono) bool         { return false }
+func (*fake) DelayStart() (model.Wall, bool)             { return 0, false }
+func (f *fake) Watermarks() *watch.Table                 { return &f.table }
+func (*fake) HasReplica(model.GroupID) bool              { return false }
+func (*fake) PrepareUpgrade(compat.Version)              {}
+func (*fake) CutLinks() []call.Link                      { return nil }
+func (*fake) Contact(model.NodeID) call.Contact          { return call.Contact{} }
+
+func (*fake) Recover(_ *call.RecoverCluster, _ func() bool, reply func(*call.RecoveryStatus, *model.Error)) {
+	reply(nil, model.Errorf(model.Unimplemented, "this host cannot recover a quorum"))
+}
+
+// isWatch reports whether a call is the watcher's. Those get no response, so it knows only what is in fake.table.
+func isWatch(req call.Request) bool {
+	switch req.(type) {
+	case *call.UpdateWatch, *call.PollWatch:
+		return true
+	}
+	return false
+}
+
+type catalog struct {
+	grouptest.EmptyCatalog
+	f *fake
+}
 
 func pick[T any](list []*T, is func(*T) bool) (*T, bool) {
 	for _, v := range list {
@@ -113,7 +157,13 @@ func pick[T any](list []*T, is func(*T) bool) (*T, bool) {
 	return nil, false
 }
 
-func (c catalog) ClusterVersion() compat.Version { return max(c.f.cluster, compat.V1) }
+func (c catalog) ClusterVersion() compat.Version { return cmp.Or(c.f.cluster, compat.Floor) }
+
+func (c catalog) DefinitionsVersion() uint64 { return c.f.version }
+func (c catalog) GroupCount() int            { return len(c.f.groups) }
+func (c catalog) SubscriptionsOf(t *model.Topic) []*model.Subscription {
+	return slices.DeleteFunc(slices.Clone(c.f.subs), func(s *model.Subscription) bool { return s.Topic != t.ID })
+}
 
 func (c catalog) Version() uint64 { return c.f.version }
 func (c catalog) Topic(name string) (*model.Topic, bool) {
@@ -194,9 +244,17 @@ func (f *fake) refused(id uint64, reason model.Reason) *model.Error {
 // idle checks that nothing of ended requests is left.
 func (f *fake) idle() {
 	f.t.Helper()
-	if g := f.g; len(g.requests)+len(g.asks)+len(g.timers.heap)+len(g.waiters) != 0 {
-		f.t.Fatalf("left behind: %d requests, %d asks, %d timers, %d waiters", len(g.requests), len(g.asks),
-			len(g.timers.heap), len(g.waiters))
+	g := f.g
+	asks, timers := len(g.asks), len(g.timers.heap)
+	for _, a := range g.ownCalls.asks {
+		if isWatch(a.req) { // it outlasts requests, and has one timer
+			asks--
+			timers--
+		}
+	}
+	if len(g.requests) != 0 || asks != 0 || timers != 0 || len(g.waiters) != 0 {
+		f.t.Fatalf("left behind: %d requests, %d asks, %d timers, %d waiters", len(g.requests), asks, timers,
+			len(g.waiters))
 	}
 }
 

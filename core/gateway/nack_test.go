@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -12,7 +11,7 @@ import (
 func TestUnsentMarkAppliesOnlyInSharedMode(t *testing.T) {
 	for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
 		f := newFake(t)
-		f.cluster, f.subs[0].Settings.Mode = compat.V3, mode
+		f.subs[0].Settings.Mode = mode
 		f.request(1, &call.Nack{Subscription: "orders/audit", Member: "m", Generation: 4, Unsent: true, Error: "timeout",
 			Offsets: []call.PartitionOffset{{Offset: 9}}, Deliveries: []uint64{5}})
 		got := f.next().req.(*call.NackCursors)

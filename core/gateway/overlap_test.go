@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -36,7 +35,6 @@ func (f *fake) wantDeclined(sequence uint64) {
 
 func withBacklog(t *testing.T) *fake {
 	f := newFake(t)
-	f.cluster = compat.V3
 	f.pullOne(1, false)
 	if !f.serveOne(1).More {
 		t.Fatal("the backlog is not reported")
@@ -78,14 +76,5 @@ func TestOverlappingPullsAreDeclined(t *testing.T) {
 		f := withBacklog(t)
 		f.pullOne(11, true)
 		f.wantDeclined(11)
-	})
-	t.Run("before cluster version 3", func(t *testing.T) {
-		f := newFake(t)
-		f.pullOne(1, false)
-		if f.serveOne(1).More {
-			t.Error("older nodes would serve the pulls out of order")
-		}
-		f.pullOne(2, true)
-		f.wantDeclined(2)
 	})
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -41,7 +40,7 @@ type pullRig struct {
 func newPullRig(shape logShape, partitions, hotBytes int, local bool, mode model.Mode) *pullRig {
 	r := &pullRig{fake: newFake(nil), cursors: make([]model.Offset, partitions)}
 	r.g = New(Config{TryTimeout: 1e9, LeaderWait: 5e9, MaxRequests: 8, ReadBytes: 8 << 20}, r)
-	r.cluster, r.subs[0].Settings.Mode, r.topics[0].Partitions = compat.V3, mode, nil
+	r.subs[0].Settings.Mode, r.topics[0].Partitions = mode, nil
 	r.groups = r.groups[:2]
 	node := map[bool]model.NodeID{true: "a", false: "b"}[local]
 	for p := range partitions {

@@ -59,8 +59,8 @@ func TestWaitForTheGrantCountsTowardTheRound(t *testing.T) {
 	f.pass(100 * time.Millisecond)
 	f.grant(false, call.Range{Partition: 0})
 	f.answer(f.reads(1)[0], run(0, 0))
-	f.reads(1) // the watcher's
 	f.pass(899 * time.Millisecond)
+	nextCall[*call.WatchGrant](f, "a")
 	if len(f.asks) > 0 {
 		t.Fatalf("%T is sent during the round", f.asks[0].req)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -111,11 +112,11 @@ func TestPullEndsWithTheFirst(t *testing.T) {
 	for _, a := range f.reads(2) {
 		f.answer(a, run(0, 0))
 	}
-	rs := f.reads(2)
-	if rs[0].req.(*call.Read).Wait == 0 {
-		t.Fatal("the second look does not wait")
+	if len(f.asks) > 0 {
+		t.Fatalf("%T is sent during the wait", f.asks[0].req)
 	}
-	f.answer(rs[1], &call.ReadResult{Next: 1, HighWatermark: 2})
+	f.table.SetReplica(model.FirstPartitionGroup+1, watch.Bounds{End: 2})
+	f.table.Wake()
 	f.answer(f.reads(1)[1], run(0, 2))
 	f.delivery()
 	if r := f.result(1).(*call.PullResult); len(r.Ranges) != 1 || r.Ranges[0].Partition != 1 {

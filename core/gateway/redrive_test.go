@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -23,7 +22,6 @@ func (f *fake) partitionAsks() (others []try) {
 
 func TestRedrivesWaitForASlot(t *testing.T) {
 	f := newFake(t)
-	f.cluster = compat.V3
 	f.g = New(Config{TryTimeout: time.Minute, LeaderWait: 5 * time.Second, MaxRequests: 8, MaxRedrives: 1}, f)
 	for id := range uint64(4) {
 		f.request(id, &call.Redrive{Topic: "orders"})

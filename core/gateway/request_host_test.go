@@ -5,12 +5,10 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 )
 
 func TestAGroupCallIsSentForItsCallerAndEndsWithItsRequest(t *testing.T) {
 	f := newFake(t)
-	f.cluster = compat.V4
 	sync := &call.SyncGroup{}
 	sync.Group = "g"
 	f.request(1, &call.Authenticated{Caller: auth.Caller{Principal: "root", Builtin: auth.Admin}, Call: sync})

@@ -547,7 +547,7 @@ func TestAnEmptiedNodeKeepsNoLeaderPlausible(t *testing.T) {
 
 // emptiedNode has seen one node with a new data directory.
 type emptiedNode struct {
-	host.Node
+	Host
 	id model.NodeID
 }
 
@@ -555,5 +555,5 @@ func (n emptiedNode) Contact(id model.NodeID) call.Contact {
 	if id == n.id {
 		return call.Contact{Node: id, Disk: 99}
 	}
-	return n.Node.Contact(id)
+	return n.Host.Contact(id)
 }

@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // deafPeers are nodes that this one hears, but that do not hear it.
 type deafPeers struct {
-	host.Node
+	Host
 	deaf map[model.NodeID]bool
 }
 
@@ -19,7 +18,6 @@ func (d deafPeers) Responsive(n model.NodeID) bool { return !d.deaf[n] }
 
 func TestNodeThatNobodyHearsIsIsolated(t *testing.T) {
 	f := newFake(t)
-	f.cluster = compat.V3
 	for _, g := range f.groups {
 		f.leaders[g.ID] = "b"
 	}

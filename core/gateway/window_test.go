@@ -5,7 +5,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -35,16 +34,6 @@ func TestPullReadsShortPartitionsTogether(t *testing.T) {
 		r := newPullRig(logShape{batches: 2, perBatch: 1, payloads: []int{10}}, 64, 0, local, model.ModeOrdered)
 		if got := r.pull(1000); got != 128 || r.trips != windows+2 {
 			t.Errorf("local %v: %d messages in %d round trips", local, got, r.trips)
-		}
-	}
-}
-
-func TestReadsCarryNoCountBetweenNodesBeforeVersion3(t *testing.T) {
-	for local, wantCount := range map[bool]bool{true: true, false: false} {
-		r := newPullRig(smallMessages, 2, 0, local, model.ModeOrdered)
-		r.cluster = compat.V2
-		if got := r.pull(5); got != 5 || (r.read == r.delivered) != wantCount {
-			t.Errorf("local %v: %d messages; read %d bytes for %d", local, got, r.read, r.delivered)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -19,6 +20,7 @@ type host struct {
 	wall    model.Wall
 	trusted bool
 	median  model.Wall
+	wakeAt  model.Mono
 	entries [][]byte
 	index   uint64
 	reads   []group.Ref
@@ -34,10 +36,13 @@ func newHost() *host {
 	return &host{leading: true, trusted: true, wall: 1000, replies: map[group.Ref]reply{}}
 }
 
-func (h *host) Leading() bool     { return h.leading }
-func (h *host) Wall() model.Wall  { return h.wall }
-func (h *host) WallShared() bool  { return true }
-func (h *host) WallTrusted() bool { return h.trusted }
+func (*host) Info(string)          {}
+func (*host) Now() model.Mono      { return 0 }
+func (h *host) Wake(at model.Mono) { h.wakeAt = at }
+func (h *host) Leading() bool      { return h.leading }
+func (h *host) Wall() model.Wall   { return h.wall }
+func (h *host) WallShared() bool   { return true }
+func (h *host) WallTrusted() bool  { return h.trusted }
 func (h *host) NotLeader() *model.Error {
 	return model.Reasoned(model.FailedPrecondition, model.ReasonNotLeader, 0, "n2 leads")
 }
@@ -98,8 +103,23 @@ func (h *host) must(t testing.TB, m *Machine, req call.Request) call.Response {
 	return resp
 }
 
+// replay commits a request as the leader of an earlier release did, without a raise to the floor.
+func (h *host) replay(t testing.TB, m *Machine, req call.Request) {
+	t.Helper()
+	m.hasRaised = true
+	h.must(t, m, req)
+	m.hasRaised = false
+}
+
+// firstFounding is a founding at cluster version 1.
+func firstFounding(nodes int) Founding {
+	f := founding(nodes)
+	f.Version = 0
+	return f
+}
+
 func founding(nodes int) Founding {
-	f := Founding{Cluster: 7, Coordinators: 4}
+	f := Founding{Cluster: 7, Coordinators: 4, Version: compat.Floor}
 	for i := range nodes {
 		f.Nodes = append(f.Nodes, model.Node{
 			ID: model.NodeID(fmt.Sprintf("n%03d", i+1)), Disk: model.DiskID(100 + i), Address: "h:1",

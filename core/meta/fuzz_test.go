@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// requestsV2 succeed in order after prepared, and fill the state that cluster version 2 adds.
+// requestsV2 succeed in order after preparedAtV1, and fill the state that cluster version 2 adds.
 var requestsV2 = []call.Request{
 	&call.SetClusterVersion{Version: compat.V2},
 	&call.EnableTiering{Marked: true},
@@ -29,6 +29,15 @@ var requestsV2 = []call.Request{
 	&call.DetachTopic{Name: "bills"},
 }
 
+// preparedAtV1 has the state of prepared, at cluster version 1.
+func preparedAtV1(t testing.TB) *Machine {
+	h, m := newHost(), New(firstFounding(3))
+	for _, req := range preparations() {
+		h.replay(t, m, req)
+	}
+	return m
+}
+
 // upgraded applies the first n of requestsV2.
 func upgraded(t testing.TB, m *Machine, n int) *Machine {
 	for _, req := range requestsV2[:n] {
@@ -44,7 +53,7 @@ func FuzzCommand(f *testing.F) {
 	for _, c := range refusals {
 		f.Add(wire.Encode(&command{sequence: 3, wall: -4, request: call.Encode(nil, c.req)}))
 	}
-	_, source := prepared(f)
+	source := preparedAtV1(f)
 	restore := &call.BeginRestore{Source: 9, Catalog: upgraded(f, source, len(requestsV2)).BackupState()}
 	for _, req := range append([]call.Request{restore}, requestsV2...) {
 		f.Add(wire.Encode(&command{request: call.Encode(nil, req)}))
@@ -63,9 +72,10 @@ func FuzzCommand(f *testing.F) {
 		if !bytes.Equal(call.Encode(nil, req), call.Encode(nil, req2)) {
 			t.Fatalf("%+v came back as %+v", req, req2)
 		}
-		_, v1 := prepared(t)
-		_, v2 := prepared(t)
-		for _, m := range []*Machine{v1, upgraded(t, v2, 2), upgraded(t, New(founding(3)), 2)} {
+		v1 := preparedAtV1(t)
+		v2 := preparedAtV1(t)
+		_, current := prepared(t)
+		for _, m := range []*Machine{current, v1, upgraded(t, v2, 2), upgraded(t, New(firstFounding(3)), 2)} {
 			m.state.apply(req)
 			if err := m.state.check(); err != nil {
 				t.Fatalf("%+v: %v", req, err)
@@ -76,7 +86,7 @@ func FuzzCommand(f *testing.F) {
 
 // Bytes are either refused or restored to a state that holds the invariants.
 func FuzzRestore(f *testing.F) {
-	_, m := prepared(f)
+	m := preparedAtV1(f)
 	f.Add(m.Snapshot())
 	f.Add(upgraded(f, m, len(requestsV2)).Snapshot())
 	f.Add([]byte{1})

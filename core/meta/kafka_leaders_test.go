@@ -10,7 +10,7 @@ import (
 
 // withBrokers returns a catalog with the topic t, in which n001 and n002 have listeners and n003 has none.
 func withBrokers(t *testing.T, version compat.Version) *Machine {
-	m := New(founding(3))
+	m := New(firstFounding(3))
 	applyAll(t, m, model.OK, &call.SetClusterVersion{Version: version},
 		&call.RegisterBroker{Node: "n001", Address: "h:1"}, &call.RegisterBroker{Node: "n002", Address: "h:2"},
 		&call.CreateTopic{Name: "t", Partitions: 3})

@@ -9,6 +9,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+func TestALongRetentionNeedsVersion2(t *testing.T) {
+	m := New(firstFounding(3))
+	create := &call.CreateTopic{Name: "t", Settings: model.TopicSettings{RetentionTime: 31 * day}}
+	applyAll(t, m, model.FailedPrecondition, create)
+	applyAll(t, m, model.OK, &call.SetClusterVersion{Version: compat.V2}, create)
+}
+
 // Earlier releases refuse these names in Apply, so accepting them sooner would make replicas diverge.
 func TestKafkaTopicNamesNeedVersion3(t *testing.T) {
 	deadLetters := model.SubscriptionSettings{MaxAttempts: 1, DeadLetterTopic: "Orders"}

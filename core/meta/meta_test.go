@@ -29,8 +29,6 @@ var refusals = []struct {
 		model.FailedPrecondition, "the cluster has 3 nodes; pass replicas 3"},
 	{"too many partitions", &call.CreateTopic{Name: "x", Partitions: model.MaxPartitions + 1},
 		model.InvalidArgument, "maximum of 10000"},
-	{"retention too long", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{RetentionTime: 31 * day}},
-		model.FailedPrecondition, "tapedeck cluster upgrade"},
 	{"local longer than all", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{LocalRetentionTime: 8 * day}},
 		model.InvalidArgument, "local_retention_time"},
 	{"message too small", &call.CreateTopic{Name: "x", Settings: model.TopicSettings{MaxMessageBytes: 1023}},
@@ -89,11 +87,19 @@ func subscription(s model.SubscriptionSettings) *call.CreateSubscription {
 	return &call.CreateSubscription{Topic: "orders", Name: "s", Settings: s}
 }
 
+func preparations() []call.Request {
+	return []call.Request{
+		&call.CreateTopic{Name: "orders", Partitions: 2},
+		&call.CreateTopic{Name: "bills"},
+		&call.CreateSubscription{Topic: "orders", TopicID: 1, Name: "mail", StartsAt: []model.Offset{3, 4}},
+	}
+}
+
 func prepared(t testing.TB) (*host, *Machine) {
 	h, m := newHost(), New(founding(3))
-	h.must(t, m, &call.CreateTopic{Name: "orders", Partitions: 2})
-	h.must(t, m, &call.CreateTopic{Name: "bills"})
-	h.must(t, m, &call.CreateSubscription{Topic: "orders", TopicID: 1, Name: "mail", StartsAt: []model.Offset{3, 4}})
+	for _, req := range preparations() {
+		h.must(t, m, req)
+	}
 	return h, m
 }
 

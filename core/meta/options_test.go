@@ -29,7 +29,7 @@ func applyAll(t *testing.T, m *Machine, want model.Code, requests ...call.Reques
 }
 
 func machineAtV2(t *testing.T) *Machine {
-	m := New(founding(3))
+	m := New(firstFounding(3))
 	applyAll(t, m, model.FailedPrecondition, &call.WithOptions{Request: &call.CreateTopic{Name: "t"}},
 		&call.DetachTopic{Name: "t"})
 	applyAll(t, m, model.OK, &call.SetClusterVersion{Version: compat.V2})
@@ -104,7 +104,7 @@ func TestKafkaConfigNeedsVersion4AndSurvivesABackup(t *testing.T) {
 	update := &call.WithOptions{Request: noLocal, Options: call.Options{RemoveKafkaConfig: []string{"preallocate"}}}
 	applyAll(t, source, model.OK, &call.SetClusterVersion{Version: compat.V3})
 	applyAll(t, source, model.FailedPrecondition, create, update, noLocal)
-	if feature := call.FeatureOf(&call.WithOptions{Request: noLocal}); feature.Since != compat.V4 {
+	if feature := featureOf(&call.WithOptions{Request: noLocal}); feature.Since != compat.V4 {
 		t.Errorf("a gateway sends the removal of a local retention at version %d", feature.Since)
 	}
 

@@ -138,17 +138,15 @@ func mustOpen(t *testing.T, s *state, want producer) {
 }
 
 func TestAnAnonymousProducerRenewsItsIssuer(t *testing.T) {
-	for version, wantDue := range map[compat.Version]bool{compat.V6: false, compat.V7: true} {
-		s := &state{clusterVersion: version, names: nameLimits{most: 100}}
-		id, _ := model.AnonymousProducer(1, 1)
-		for i := range model.ProducerID(11) {
-			if _, isDue := s.ProducerToRenew(id); isDue {
-				t.Fatalf("due after %d names", i)
-			}
-			mustOpen(t, s, producer{name: fmt.Sprint("p", i), id: i + 1, epoch: 1})
+	s := &state{clusterVersion: compat.Floor, names: nameLimits{most: 100}}
+	id, _ := model.AnonymousProducer(1, 1)
+	for i := range model.ProducerID(11) {
+		if _, isDue := s.ProducerToRenew(id); isDue {
+			t.Fatalf("due after %d names", i)
 		}
-		if issuer, isDue := s.ProducerToRenew(id); isDue != wantDue || (isDue && issuer != 1) {
-			t.Errorf("version %d: issuer %d, due %v", version, issuer, isDue)
-		}
+		mustOpen(t, s, producer{name: fmt.Sprint("p", i), id: i + 1, epoch: 1})
+	}
+	if issuer, isDue := s.ProducerToRenew(id); !isDue || issuer != 1 {
+		t.Errorf("issuer %d, due %v", issuer, isDue)
 	}
 }

@@ -113,7 +113,7 @@ func TestARecoveryKeepsASecretWithoutAnEndpointOnlyIfItIsCurrent(t *testing.T) {
 	newSecret := model.Push{Secret: model.PushSecret(strings.ReplaceAll(pushSecret, "hidden", "covert"))}
 	for _, missed := range []model.Push{{}, newSecret} {
 		h, lost, survivor := newHost(), New(founding(3)), New(founding(3))
-		for _, req := range []call.Request{&call.SetClusterVersion{Version: compat.V6}, &call.CreateTopic{Name: "hooks"},
+		for _, req := range []call.Request{&call.CreateTopic{Name: "hooks"},
 			createPush(model.Push{URL: "https://a.test", Secret: pushSecret}), removeEndpoint()} {
 			h.must(t, lost, req)
 		}

@@ -39,24 +39,24 @@ func TestARecoveryFromABackupFailsClosed(t *testing.T) {
 		{name: "what may be a new path", version: compat.V5, missed: unrelated, pushStopped: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h, lost := newHost(), New(founding(3))
+			h, lost := newHost(), New(firstFounding(3))
 			for _, req := range []call.Request{&call.SetClusterVersion{Version: c.version}, &call.CreateTopic{Name: "hooks"},
 				createPush(push), &call.ChangePolicy{Change: auth.Change{Op: auth.CreateToken, Token: token}}} {
-				h.must(t, lost, req)
+				h.replay(t, lost, req)
 			}
-			survivor := New(founding(3))
+			survivor := New(firstFounding(3))
 			if err := survivor.Restore(lost.Snapshot()); err != nil {
 				t.Fatal(err)
 			}
 			unconfirmed := survivor.state.version + 1
 			h.wall += 1e9
 			if c.deposed != nil {
-				new(*h).must(t, survivor, c.deposed)
+				new(*h).replay(t, survivor, c.deposed)
 			}
 			ownDate := LogTime(survivor)
 			h.wall += 1e9
-			h.must(t, lost, c.missed)
-			h.must(t, lost, &call.CreateTopic{Name: "later"})
+			h.replay(t, lost, c.missed)
+			h.replay(t, lost, &call.CreateTopic{Name: "later"})
 			backup := lost.BackupState()
 			if bytes.Contains(backup, []byte(token.Hash)) {
 				t.Fatal("the backup has a token")

@@ -6,16 +6,14 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // leadUntrusted returns a leader that has recorded that its clock is wrong.
-func leadUntrusted(t *testing.T, limits Limits, version compat.Version) (*grouptest.Host, *Machine) {
+func leadUntrusted(t *testing.T, limits Limits) (*grouptest.Host, *Machine) {
 	t.Helper()
 	h, m := lead(t, limits)
-	h.Cat.Cluster = version
 	h.Trusted = false
 	h.WallNow += model.Wall(365 * day)
 	m.RecordClock(h)
@@ -24,7 +22,7 @@ func leadUntrusted(t *testing.T, limits Limits, version compat.Version) (*groupt
 }
 
 func TestAWrongClockKeepsTheMinimumLag(t *testing.T) {
-	h, m := leadUntrusted(t, Limits{SegmentAge: time.Minute}, compat.V5)
+	h, m := leadUntrusted(t, Limits{SegmentAge: time.Minute})
 	pass(h, time.Hour, time.Minute) // this time is not the message's
 	put(t, h, messages(1, batch.Options{}))
 	backlog := func() model.Offset { return compactedLog{m, h}.Backlog(10*time.Minute, 100).End }
@@ -39,7 +37,7 @@ func TestAWrongClockKeepsTheMinimumLag(t *testing.T) {
 }
 
 func TestAWrongClockForgetsOnlySilentProducers(t *testing.T) {
-	h, m := leadUntrusted(t, Limits{MaxProducers: 3}, compat.V5)
+	h, m := leadUntrusted(t, Limits{MaxProducers: 3})
 	pass(h, time.Hour, time.Minute)
 	if _, err := h.Do(&call.Fence{Producer: 1, Epoch: 1}); err != nil {
 		t.Fatal(err)
@@ -72,15 +70,5 @@ func TestAWrongClockForgetsOnlySilentProducers(t *testing.T) {
 	pass(h, model.ProducerExpiry+time.Hour, 10*time.Minute)
 	if m.Producers() != 0 || m.LogStart() != 0 {
 		t.Errorf("after a week: %d producers, and the log starts at %d", m.Producers(), m.LogStart())
-	}
-}
-
-// Earlier releases cannot apply cmdForget.
-func TestAWrongClockKeepsProducersBeforeVersion5(t *testing.T) {
-	h, m := leadUntrusted(t, Limits{}, compat.V4)
-	put(t, h, messages(1, from(1, 1, 0)))
-	pass(h, model.ProducerExpiry+time.Hour, time.Hour)
-	if m.Producers() != 1 {
-		t.Errorf("%d producers are left", m.Producers())
 	}
 }

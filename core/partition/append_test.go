@@ -285,18 +285,10 @@ func TestAFullProducerTableForgetsTheSilent(t *testing.T) {
 func TestProducersExpireByLogTime(t *testing.T) {
 	h, m := lead(t, Limits{MaxProducers: 1})
 	put(t, h, messages(1, from(1, 1, 0)))
-	h.Advance(model.ProducerExpiry - time.Minute)
-	h.Settle()
+	pass(h, model.ProducerExpiry-time.Minute, time.Minute)
 	if m.Producers() != 1 {
 		t.Fatal("the producer expired early")
 	}
-	h.Trusted = false
-	h.Advance(time.Hour)
-	h.Settle()
-	if m.Producers() != 1 {
-		t.Fatal("a producer expired while the clock cannot be trusted")
-	}
-	h.Trusted = true
 	h.Advance(time.Hour)
 	// The expiry is proposed and not applied: the leader foresees it.
 	_, err := h.Do(&call.Append{Batch: messages(1, from(1, 1, 1))})

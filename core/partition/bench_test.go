@@ -7,18 +7,17 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // benchHost keeps nothing but proposals under way: the cost measured is the machine's.
 type benchHost struct {
-	group.Host // nil: what is not overridden below must not be called
-	cat        call.Catalog
-	wall       model.Wall
-	proposed   [][]byte
-	replies    int
+	group.Offline
+	cat      call.Catalog
+	wall     model.Wall
+	proposed [][]byte
+	replies  int
 }
 
 func (h *benchHost) Now() model.Mono                              { return model.Mono(h.wall) }
@@ -75,25 +74,20 @@ func BenchmarkAppendApply(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendApplyIndexed is a small publish with and without the time index.
+// BenchmarkAppendApplyIndexed is a small publish that extends the time index.
 func BenchmarkAppendApplyIndexed(b *testing.B) {
-	for _, version := range []compat.Version{compat.V3, compat.V4} {
-		b.Run(fmt.Sprint("version=", version), func(b *testing.B) {
-			g, m := lead(b, Limits{})
-			g.Cat.Cluster = version
-			h := &benchHost{cat: g.Cat, wall: g.WallNow}
-			content := []batch.Message{{Payload: make([]byte, 1<<10)}}
-			v, flags := batch.Encode(content, batch.Options{}), batch.StampVerified|batch.TimesOf(content)
-			req := &call.Append{Batch: v}
-			for n := 0; b.Loop(); n++ {
-				v.StampWith(0, 0, flags)
-				m.Handle(h, group.Ref(n), req)
-				for _, data := range h.proposed {
-					m.Apply(h, group.Entry{Data: data})
-				}
-				h.proposed = h.proposed[:0]
-			}
-		})
+	g, m := lead(b, Limits{})
+	h := &benchHost{cat: g.Cat, wall: g.WallNow}
+	content := []batch.Message{{Payload: make([]byte, 1<<10)}}
+	v, flags := batch.Encode(content, batch.Options{}), batch.StampVerified|batch.TimesOf(content)
+	req := &call.Append{Batch: v}
+	for n := 0; b.Loop(); n++ {
+		v.StampWith(0, 0, flags)
+		m.Handle(h, group.Ref(n), req)
+		for _, data := range h.proposed {
+			m.Apply(h, group.Entry{Data: data})
+		}
+		h.proposed = h.proposed[:0]
 	}
 }
 

@@ -9,16 +9,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
-
-func leadAt(t testing.TB, version compat.Version, limits Limits) (*grouptest.Host, *Machine) {
-	h, m := lead(t, limits)
-	h.Cat.Cluster = version
-	return h, m
-}
 
 func putBatches(t testing.TB, h *grouptest.Host, id model.ProducerID, n int) {
 	for i := range n {
@@ -28,9 +21,9 @@ func putBatches(t testing.TB, h *grouptest.Host, id model.ProducerID, n int) {
 
 func TestAnIdleProducerKeepsItsLastBatches(t *testing.T) {
 	for _, clockIsWrong := range []bool{false, true} {
-		h, m := leadAt(t, compat.V7, Limits{})
+		h, m := lead(t, Limits{})
 		if clockIsWrong {
-			h, m = leadUntrusted(t, Limits{}, compat.V7)
+			h, m = leadUntrusted(t, Limits{})
 		}
 		putBatches(t, h, 1, 70)
 		pass(h, model.ProducerIdle-time.Minute, time.Minute)
@@ -54,26 +47,22 @@ func TestAnIdleProducerKeepsItsLastBatches(t *testing.T) {
 	}
 }
 
-func TestOlderVersionsKeepAllBatches(t *testing.T) {
-	h, m := leadAt(t, compat.V6, Limits{})
+func TestMoreProducersBecomeIdleThanOneCommandShortens(t *testing.T) {
+	h, m := lead(t, Limits{})
 	for id := range model.ProducerID(3 * maxShortened) {
 		putBatches(t, h, 1+id, model.IdleProducerMemory+1)
 	}
-	pass(h, 2*model.ProducerIdle, time.Minute)
-	if got := put(t, h, messages(1, from(1, 1, 0))); !got.Duplicate {
-		t.Fatalf("got %+v", got)
-	}
-	h.Cat.Cluster = compat.V7
-	pass(h, tendMax+5*time.Second, time.Second)
+	pass(h, model.ProducerIdle-time.Minute, time.Minute)
+	pass(h, time.Minute+tendMax+5*time.Second, time.Second)
 	var counts ProducerCounts
 	CountProducers(m, &counts)
 	if counts != (ProducerCounts{Idle: 3 * maxShortened, Fullest: 3 * maxShortened}) {
-		t.Errorf("after the upgrade: %+v", counts)
+		t.Errorf("after an hour: %+v", counts)
 	}
 }
 
 func TestAFenceOutlastsItsProducer(t *testing.T) {
-	h, m := leadAt(t, compat.V7, Limits{})
+	h, m := lead(t, Limits{})
 	anonymous, _ := model.AnonymousProducer(1, 1)
 	put(t, h, messages(1, from(1, 3, 0)))
 	put(t, h, messages(1, from(2, 1, 0)))
@@ -116,7 +105,7 @@ func TestFencesAreLimited(t *testing.T) {
 // while the state moves on.
 func TestPackingChangesNoSnapshot(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		h, m := leadAt(t, compat.V7, Limits{MaxProducers: 6})
+		h, m := lead(t, Limits{MaxProducers: 6})
 		restored := New(m.cfg)
 		follower := grouptest.New(restored)
 		follower.Log = h.Log

@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
-	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -35,13 +33,10 @@ func TestSegmentListStaysSmallForAYear(t *testing.T) {
 	}
 }
 
-func TestMergeNeedsClusterVersion2(t *testing.T) {
+func TestALeaderMergesSegmentsBeyondTheLimit(t *testing.T) {
 	h, m := lead(t, Limits{SegmentBytes: 1, MaxSegments: 16})
-	if fill(t, h, 40, time.Millisecond); len(m.Segments()) != 40 {
-		t.Fatalf("%d segments at version 1", len(m.Segments()))
-	}
-	h.Catalog().(*grouptest.Catalog).Cluster = compat.V2
-	if fill(t, h, 2, time.Millisecond); len(m.Segments()) > 16 || m.LogStart() != 0 {
-		t.Fatalf("%d segments from offset %d at version 2", len(m.Segments()), m.LogStart())
+	fill(t, h, 42, time.Millisecond)
+	if len(m.Segments()) > 16 || m.LogStart() != 0 {
+		t.Fatalf("%d segments from offset %d", len(m.Segments()), m.LogStart())
 	}
 }

@@ -18,22 +18,26 @@ func stampedAt(millis int64) batch.View {
 	return v
 }
 
-func TestTimeIndexNeedsVersion4(t *testing.T) {
+// withoutBound is a message as the releases before cluster version 4 stored it.
+func withoutBound(millis int64) batch.View {
+	return batch.Encode([]batch.Message{{EventTime: model.Wall(millis * 1e6)}}, batch.Options{})
+}
+
+func TestOnlyASnapshotWithATimeIndexNeedsVersion4(t *testing.T) {
 	h, m := lead(t, Limits{})
-	for _, version := range []compat.Version{compat.V3, compat.V4} {
-		h.Cat.Cluster = version
-		put(t, h, stampedAt(5))
+	for i, v := range []batch.View{withoutBound(5), stampedAt(5)} {
+		put(t, h, v)
+		isIndexed := i == 1
 		needed, err := compat.OfSnapshot(model.FirstPartitionGroup, m.Snapshot())
-		if err != nil || (needed == compat.V4) != (version == compat.V4) {
-			t.Errorf("at version %d, the snapshot needs version %d (%v)", version, needed, err)
+		if err != nil || (needed == compat.V4) != isIndexed {
+			t.Errorf("after batch %d, the snapshot needs version %d (%v)", i, needed, err)
 		}
 	}
 }
 
 func TestTimeIndexSurvivesSnapshotAndBackup(t *testing.T) {
 	h, m := lead(t, Limits{SegmentBytes: 1})
-	put(t, h, stampedAt(7)) // from before the upgrade
-	h.Cat.Cluster = compat.V4
+	put(t, h, withoutBound(7))
 	put(t, h, stampedAt(3))
 	put(t, h, stampedAt(9))
 	if _, err := h.Do(&call.IndexTimeSpans{Spans: []call.TimeSpan{{To: 1, Max: 7}}}); err != nil {
@@ -52,7 +56,6 @@ func TestTimeIndexSurvivesSnapshotAndBackup(t *testing.T) {
 
 	m.st.remote.Append(tier.Ref{End: 2, Bytes: 1})
 	restoredHost, restored := lead(t, Limits{})
-	restoredHost.Cat.Cluster = compat.V4
 	_, _ = restoredHost.Do(&call.ImportLog{Manifest: m.BackupState()}) // it asks for a retry
 	restoredHost.Settle()
 	if !reflect.DeepEqual(restored.st.times.Spans, want[:2]) {
@@ -63,7 +66,6 @@ func TestTimeIndexSurvivesSnapshotAndBackup(t *testing.T) {
 // A leader stamps in place, so the first attempt leaves the bound of LogAppendTime in the batch.
 func TestARetryAfterLogAppendTimeEndedKeepsItsEventTimes(t *testing.T) {
 	h, _ := lead(t, Limits{})
-	h.Cat.Cluster = compat.V5
 	future := []batch.Message{{EventTime: h.WallNow + model.Wall(day)}}
 	v := batch.Encode(future, batch.Options{})
 	v.StampWith(0, 0, batch.StampVerified|batch.TimesOf(future))

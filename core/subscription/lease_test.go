@@ -113,7 +113,7 @@ func TestLimitsHoldWithoutACatalog(t *testing.T) {
 	b := configured(t, 1, model.SubscriptionSettings{MaxInFlight: 10})
 	b.pull("a", 1, 2)
 	b.Cat = grouptest.NewCatalog()
-	if got := b.Machine.(*Machine).terms(b.machine().host.Of(b), b.nextID).total; got != 10 {
+	if got := b.Machine.(*Machine).terms(b, b.nextID).total; got != 10 {
 		t.Errorf("without a catalog the limit is %d, not 10", got)
 	}
 }

@@ -100,8 +100,12 @@ var _ group.Host = (*Host)(nil)
 // ClusterTime implements group.Host.
 func (h *Host) ClusterTime() (model.Wall, bool) { return h.Wall(), h.WallTrusted() }
 
-// AskThen implements group.Host.
-func (*Host) AskThen(_ model.GroupID, _ call.Request, then func(call.Response, *model.Error)) {
+// AskThen implements group.Host. It confirms a log start, which a leader would otherwise announce every second.
+func (*Host) AskThen(_ model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
+	if _, isAnnouncement := req.(*call.AnnounceLogStart); isAnnouncement {
+		then(&call.Done{}, nil)
+		return
+	}
 	then(nil, model.Errorf(model.Unimplemented, "this host reaches no other group"))
 }
 

@@ -11,7 +11,6 @@ import (
 // configuredCatalog has one group's configuration, and no subscription.
 type configuredCatalog struct {
 	catalog
-	model.ShareCatalog
 	config model.GroupConfig
 }
 

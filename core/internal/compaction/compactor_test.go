@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-type oneTopic struct{ call.Catalog }
+type oneTopic struct{ grouptest.EmptyCatalog }
 
 func (oneTopic) TopicByID(model.TopicID) (*model.Topic, bool) {
 	return &model.Topic{Name: "t", Cleanup: model.Cleanup{Policy: model.CleanupCompact}}, true
@@ -188,8 +188,7 @@ func TestAPassOnAFullDiskLetsOthersFreeSpace(t *testing.T) {
 
 type tieredCatalog struct{ oneTopic }
 
-func (tieredCatalog) Tiering() model.Tiering         { return model.Tiering{FirstTopic: 1} }
-func (tieredCatalog) ClusterVersion() compat.Version { return compat.V4 }
+func (tieredCatalog) Tiering() model.Tiering { return model.Tiering{FirstTopic: 1} }
 
 // tieredHost has every message in its backup, and the groups below nextSavedGroup.
 type tieredHost struct {

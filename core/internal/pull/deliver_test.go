@@ -7,7 +7,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -122,12 +121,10 @@ func TestMessagesAreReadAgainAfterAChangeOfTheFilter(t *testing.T) {
 
 func TestTheCoordinatorLearnsOfAReadThatOutlastsTheSession(t *testing.T) {
 	for _, c := range []struct {
-		version   compat.Version
 		readDelay time.Duration
 		reported  bool
-	}{{compat.V5, 2 * time.Second, true}, {compat.V5, time.Second / 2, false}, {compat.V4, 2 * time.Second, false}} {
+	}{{2 * time.Second, true}, {time.Second / 2, false}} {
 		r := newRig(t, 1)
-		r.version = c.version
 		r.readDelay = c.readDelay
 		r.sub.Settings.SessionTimeout = time.Second
 		r.pull(call.Pull{})

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -27,7 +26,6 @@ func TestOverlapIsOfferedOnlyIfALostResponseComesBack(t *testing.T) {
 		"no sequence": func(_ *rig, p *call.Pull) { p.PullSequence = 0 },
 		"unpacked":    func(_ *rig, p *call.Pull) { p.Unpacked = true },
 		"shared":      func(r *rig, _ *call.Pull) { r.sub.Settings.Mode = model.ModeShared },
-		"older nodes": func(r *rig, _ *call.Pull) { r.version = compat.V2 },
 		"skipped": func(r *rig, _ *call.Pull) {
 			answer[*call.Grant](r, 1, &call.Granted{Ranges: []call.Range{{From: 1}}, Skipped: []call.Range{{To: 1}}}, nil)
 		},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -25,10 +25,9 @@ const (
 // rig is the node n1, in virtual time. By default its coordinator grants each partition from the last
 // delivery on and allows every delivery, and n2 leads all groups and has their only replicas.
 type rig struct {
-	call.Catalog
+	grouptest.EmptyCatalog
 	t       *testing.T
 	service Service
-	version compat.Version
 	sub     *model.Subscription
 	topic   *model.Topic
 	logs    [][]batch.View
@@ -60,7 +59,7 @@ type event struct {
 
 // newRig returns a rig with a batch of the given number of messages in each partition.
 func newRig(t *testing.T, messages ...int) *rig {
-	r := &rig{t: t, version: compat.V3, topic: &model.Topic{ID: 1},
+	r := &rig{t: t, topic: &model.Topic{ID: 1},
 		sub:  &model.Subscription{ID: 1, Topic: 1, Coordinator: coordinator},
 		logs: make([][]batch.View, len(messages)), cursors: make([]model.Offset, len(messages))}
 	for p, n := range messages {
@@ -194,8 +193,7 @@ func sent[T call.Request](r *rig) (requests []T) {
 	return requests
 }
 
-func (r *rig) ClusterVersion() compat.Version { return r.version }
-func (r *rig) Version() uint64                { return 1 }
+func (r *rig) Version() uint64 { return 1 }
 
 func (r *rig) TopicByID(model.TopicID) (*model.Topic, bool) { return r.topic, true }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/watch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -165,12 +164,10 @@ func TestPeekWaitsForMessagesAndTakesNone(t *testing.T) {
 
 func TestOnlyAPullThatWaitsSkipsTheQuorumRound(t *testing.T) {
 	for _, c := range []struct {
-		version compat.Version
-		wait    time.Duration
-		want    bool
-	}{{compat.V4, time.Second, true}, {compat.V4, 0, false}, {compat.V3, time.Second, false}} {
+		wait time.Duration
+		want bool
+	}{{time.Second, true}, {0, false}} {
 		r := newRig(t, 0, 0)
-		r.version = c.version
 		r.pull(call.Pull{Wait: c.wait}).expect("")
 		reads := sent[*call.Read](r)
 		if len(reads) == 0 || slices.ContainsFunc(reads, func(read *call.Read) bool { return read.Unconfirmed != c.want }) {

@@ -24,7 +24,7 @@ const (
 // cluster runs a reconciler against the real metadata state machine. A move takes a second.
 type cluster struct {
 	warnings string // that the reconciler has logged
-	group.Host
+	group.Offline
 	t          rapid.TB
 	machine    *meta.Machine
 	cat        call.Catalog
@@ -44,7 +44,6 @@ type cluster struct {
 }
 
 func (c *cluster) Leading() bool                                        { return true }
-func (c *cluster) WallTrusted() bool                                    { return false }
 func (c *cluster) Propose(data []byte) bool                             { c.proposal = data; return true }
 func (c *cluster) Reply(_ group.Ref, _ call.Response, err *model.Error) { c.err = err }
 
@@ -53,15 +52,15 @@ func testNode(i int) model.Node {
 }
 
 func newCluster(t rapid.TB, nodes, partitions int, racks ...string) *cluster {
-	c := newEmptyCluster(t, compat.V2, nodes, racks)
+	c := newEmptyCluster(t, nodes, racks)
 	c.run(time.Second)
 	c.must(&call.CreateTopic{Name: "orders", Partitions: uint32(partitions)})
 	c.run(30 * time.Second)
 	return c
 }
 
-func newEmptyCluster(t rapid.TB, version compat.Version, nodes int, racks []string) *cluster {
-	f := meta.Founding{Cluster: 1, Coordinators: 2, Version: version}
+func newEmptyCluster(t rapid.TB, nodes int, racks []string) *cluster {
+	f := meta.Founding{Cluster: 1, Coordinators: 2, Version: compat.Floor}
 	for i := range nodes {
 		f.Nodes = append(f.Nodes, testNode(i))
 	}

@@ -8,7 +8,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -50,7 +49,7 @@ func (d *disks) of(n model.NodeID) *disk {
 
 // newDiskCluster has a node for each disk size, in points.
 func newDiskCluster(t rapid.TB, racks []string, points ...uint64) *cluster {
-	c := newEmptyCluster(t, compat.V5, len(points), racks)
+	c := newEmptyCluster(t, len(points), racks)
 	c.disks = &disks{
 		nodes:    map[model.NodeID]*disk{},
 		sizes:    map[model.GroupID]uint64{},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -31,7 +30,7 @@ func BenchmarkPlan(b *testing.B) {
 
 // newLargeCluster has disks that are about half full, and fuller on the first nodes.
 func newLargeCluster(b *testing.B, nodes int, racks []string, joined bool) *cluster {
-	c := newEmptyCluster(b, compat.V5, nodes, racks)
+	c := newEmptyCluster(b, nodes, racks)
 	c.must(&call.DrainNode{Node: testNode(nodes - 1).ID, Undo: !joined})
 	c.run(30 * time.Second)
 	for i := range 20 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -13,7 +14,7 @@ const testGroup = model.FirstPartitionGroup
 
 // oneGroup is a catalog with one partition. Replica i of it is on node i, whose data directory is i.
 type oneGroup struct {
-	call.Catalog
+	grouptest.EmptyCatalog
 	group model.Group
 }
 

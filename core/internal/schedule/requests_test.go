@@ -7,12 +7,13 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // stagingCatalog has every topic, except that the staging topic can be nil.
 type stagingCatalog struct {
-	call.Catalog
+	grouptest.EmptyCatalog
 	staging *model.Topic
 }
 

@@ -6,16 +6,21 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 func TestSettingsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		want := rapid.Make[Settings]().Draw(t, "settings")
+		want := rapid.Make[model.Tiering]().Draw(t, "settings")
 		want.Owned = append(want.Owned, 1) // an empty list may decode as nil
-		var got Settings
-		if err := wire.Decode(wire.Encode(&want), &got); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("decoded %+v, %v; want %+v", got, err, want)
+		var encoder wire.Codec
+		CodeSettings(&encoder, &want)
+		var got model.Tiering
+		decoder := wire.Codec{Buf: encoder.Buf, Decoding: true}
+		CodeSettings(&decoder, &got)
+		if decoder.Err != nil || len(decoder.Buf) > 0 || !reflect.DeepEqual(got, want) {
+			t.Fatalf("decoded %+v, %v, and left %d bytes; want %+v", got, decoder.Err, len(decoder.Buf), want)
 		}
 	})
 }

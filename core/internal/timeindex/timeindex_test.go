@@ -12,7 +12,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/work"
@@ -36,7 +35,7 @@ type fakeLog struct {
 }
 
 func newLog() *fakeLog {
-	return &fakeLog{catalog: grouptest.Catalog{Cluster: compat.V4}, largeBytes: math.MaxUint64}
+	return &fakeLog{largeBytes: math.MaxUint64}
 }
 
 func (f *fakeLog) Now() model.Mono       { return f.now }
@@ -53,9 +52,6 @@ func (f *fakeLog) Ask(req call.Request, then func(call.Response, *model.Error)) 
 }
 
 func (f *fakeLog) respond(req call.Request) call.Response {
-	if needed, _ := compat.OfCall(call.Encode(nil, req)); needed > f.catalog.Cluster {
-		panic("a call needs a later cluster version")
-	}
 	switch req := req.(type) {
 	case *call.Locate:
 		found := &call.Located{Offset: f.next, LogStart: f.start, HighWatermark: f.next}
@@ -233,30 +229,6 @@ func TestTheIndexStaysSmall(t *testing.T) {
 		if gapEvery > 2 { // merged spans cost nothing while the timestamps follow the clock
 			f.check(t, AtTimestamp(2345), 1)
 		}
-	}
-}
-
-func TestLookupsBeforeVersion4AreRightOrRefused(t *testing.T) {
-	f := newLog()
-	f.catalog.Cluster = compat.V3
-	f.add(false, false, at(5), at(9), at(7))
-	f.check(t, AtTimestamp(6), 1)
-	f.check(t, AtMaxTimestamp(), 1)
-
-	// A compressed batch counts with its expanded size.
-	pack := func(dst, _ []byte) []byte { return dst }
-	body := batch.Encode([]batch.Message{{EventTime: 1, Payload: make([]byte, 8<<20)}}, batch.Options{})
-	messages, _ := body.Messages(nil)
-	packed := batch.Encode(messages, batch.Options{Compression: batch.S2, Pack: pack})
-	f.service.Unpack = func(batch.Compression, []byte, int) ([]byte, error) { return body.Body(), nil }
-	for range 40 {
-		v := packed.Clone()
-		v.Stamp(f.next, 1)
-		f.batches = append(f.batches, v)
-		f.next++
-	}
-	if _, err := f.lookUp(AtTimestamp(10), time.Hour); err == nil || err.Code != model.FailedPrecondition {
-		t.Errorf("a long lookup gave %v", err)
 	}
 }
 

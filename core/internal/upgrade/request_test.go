@@ -21,7 +21,7 @@ func (c fakeCatalog) Version() uint64                { return uint64(c.active) }
 func (c fakeCatalog) ClusterVersion() compat.Version { return c.active }
 func (c fakeCatalog) Nodes() []*model.Node           { return []*model.Node{{ID: "a"}, {ID: "b"}} }
 
-// fakeHost is a cluster of version 3 whose nodes a and b support version 4. Waits end at once, in virtual time.
+// fakeHost is a cluster of version 7 whose nodes a and b support version 8. Waits end at once, in virtual time.
 // The named nodes have a fault.
 type fakeHost struct {
 	silent, outdated, lowDisk model.NodeID
@@ -34,8 +34,8 @@ type fakeHost struct {
 }
 
 func (h *fakeHost) serve(c *call.UpgradeCluster) {
-	h.active = compat.V3
-	h.prepared = compat.V3
+	h.active = compat.V7
+	h.prepared = compat.V7
 	Serve(h, c, pingTimeout)
 }
 
@@ -70,19 +70,19 @@ func (h *fakeHost) WaitCatalog(_ uint64, then func(*model.Error)) {
 func (h *fakeHost) Versions(n *model.Node) (supported, prepared compat.Version) {
 	switch n.ID {
 	case h.outdated:
-		return compat.V3, compat.V3
+		return compat.V7, compat.V7
 	case h.neverPrepares:
-		return compat.V4, compat.V3
+		return compat.V8, compat.V7
 	}
-	return compat.V4, h.prepared
+	return compat.V8, h.prepared
 }
 
 func TestOnlyARealUpgradeChangesTheVersion(t *testing.T) {
-	for dryRun, want := range map[bool]compat.Version{false: compat.V4, true: compat.V3} {
+	for dryRun, want := range map[bool]compat.Version{false: compat.V8, true: compat.V7} {
 		h := &fakeHost{}
 		h.serve(&call.UpgradeCluster{DryRun: dryRun})
 		plan, ok := h.result.(*call.UpgradeClusterResult)
-		if !ok || plan.From != compat.V3 || plan.To != compat.V4 {
+		if !ok || plan.From != compat.V7 || plan.To != compat.V8 {
 			t.Errorf("dry run %v: got %+v, error %v", dryRun, h.result, h.err)
 		}
 		if h.active != want {
@@ -95,10 +95,10 @@ func TestOneNodeBlocksAnUpgrade(t *testing.T) {
 	for want, h := range map[string]*fakeHost{
 		"node b is low on disk space":    {lowDisk: "b"},
 		"node b is unreachable":          {silent: "b"},
-		"node b supports only version 3": {outdated: "b"},
+		"node b supports only version 7": {outdated: "b"},
 	} {
 		h.serve(&call.UpgradeCluster{})
-		if h.err == nil || !strings.Contains(h.err.Message, want) || h.prepared != compat.V3 {
+		if h.err == nil || !strings.Contains(h.err.Message, want) || h.prepared != compat.V7 {
 			t.Errorf("got %v with version %d prepared; want %q", h.err, h.prepared, want)
 		}
 		if waited := h.now.Sub(0); h.silent != "" && waited != pingTimeout {

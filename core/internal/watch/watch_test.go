@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -23,9 +23,8 @@ var leaderNames = []model.NodeID{"a", "b", "c"}
 
 // cluster is a watching node without replicas, and three nodes that replicate everything, in virtual time.
 type cluster struct {
-	call.Catalog
+	grouptest.EmptyCatalog
 	t         rapid.TB
-	version   compat.Version
 	now       model.Mono
 	events    []event
 	watcher   *Watcher
@@ -59,8 +58,8 @@ type leader struct {
 	server *Server
 }
 
-func newCluster(t rapid.TB, version compat.Version, partitions int) *cluster {
-	c := &cluster{t: t, version: version, leaders: map[model.NodeID]*leader{}, logs: make([]log, partitions),
+func newCluster(t rapid.TB, partitions int) *cluster {
+	c := &cluster{t: t, leaders: map[model.NodeID]*leader{}, logs: make([]log, partitions),
 		delay: func() time.Duration { return latency }, pending: map[uint64]func(call.Response, *model.Error){}}
 	c.watcher = New(watching{c}, &c.table, nil)
 	for _, name := range leaderNames {
@@ -156,8 +155,6 @@ func (c *cluster) end(ask uint64, resp call.Response, err *model.Error) {
 	}
 }
 
-func (c *cluster) ClusterVersion() compat.Version { return c.version }
-
 func (c *cluster) Group(id model.GroupID) (*model.Group, bool) {
 	return &model.Group{ID: id, Replicas: []model.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}}, !c.isDeleted
 }
@@ -184,35 +181,18 @@ func (w watching) Catalog() call.Catalog                   { return w.c }
 func (watching) Leader(model.GroupID) (model.NodeID, bool) { return "", false }
 func (watching) Usable(model.NodeID) bool                  { return true }
 
-func (w watching) Call(n model.NodeID, g model.GroupID, req call.Request, done func(call.Response, *model.Error)) {
+func (w watching) Call(n model.NodeID, _ model.GroupID, req call.Request, done func(call.Response, *model.Error)) {
 	c := w.c
 	c.calls++
 	ask, wait := uint64(c.calls), call.PropertiesOf(req).Wait()
 	c.pending[ask] = done
 	c.after(wait+tryTimeout, func() { c.end(ask, nil, model.Errorf(model.Unavailable, "no response")) })
-	read, isRead := req.(*call.Read)
-	if !isRead {
-		if c.version < compat.V5 {
-			c.t.Fatalf("%T is sent at cluster version %d", req, c.version)
-		}
-		c.after(c.delay(), func() { c.leaders[n].server.Serve("self", ask, req) })
-		return
-	}
-	until := c.now.Add(wait)
-	var check func()
-	check = func() {
-		if l := c.logs[g]; l.leader != "" && (l.end > read.Offset || c.now >= until) {
-			c.leaders[l.leader].Respond("self", ask, &call.ReadResult{Next: l.end, HighWatermark: l.end}, nil)
-		} else if c.now < until {
-			c.after(20*latency, check)
-		}
-	}
-	c.after(c.delay(), check)
+	c.after(c.delay(), func() { c.leaders[n].server.Serve("self", ask, req) })
 }
 
 func TestIdleCallsDoNotGrowWithPartitionsOrRequests(t *testing.T) {
 	for _, size := range []struct{ partitions, requests int }{{3, 1}, {10_000, 1}, {300, 50}} {
-		c := newCluster(t, compat.V5, size.partitions)
+		c := newCluster(t, size.partitions)
 		var ready *[]int
 		for range size.requests {
 			_, ready = c.wait()
@@ -232,7 +212,7 @@ func TestIdleCallsDoNotGrowWithPartitionsOrRequests(t *testing.T) {
 }
 
 func TestFollowerWakesRequestsWhileTheLeaderIsSilent(t *testing.T) {
-	c := newCluster(t, compat.V5, 1)
+	c := newCluster(t, 1)
 	_, ready := c.wait()
 	c.run(time.Second)
 	c.table.SetReplica(0, Bounds{End: 1})
@@ -243,21 +223,19 @@ func TestFollowerWakesRequestsWhileTheLeaderIsSilent(t *testing.T) {
 }
 
 func TestWaitForADeletedPartitionCostsNothing(t *testing.T) {
-	for _, version := range []compat.Version{compat.V4, compat.V5} {
-		c := newCluster(t, version, 1)
-		c.wait()
-		c.run(time.Second)
-		c.isDeleted = true
-		c.set(0, log{})
-		c.run(time.Minute)
-		if left := c.audit().InProgress; len(left) > 0 {
-			t.Errorf("version %d: left behind: %v", version, left)
-		}
+	c := newCluster(t, 1)
+	c.wait()
+	c.run(time.Second)
+	c.isDeleted = true
+	c.set(0, log{})
+	c.run(time.Minute)
+	if left := c.audit().InProgress; len(left) > 0 {
+		t.Errorf("left behind: %v", left)
 	}
 }
 
 func TestSyncWaitsForAllEarlierChanges(t *testing.T) {
-	c := newCluster(t, compat.V5, 7*maxPartitionsPerCall)
+	c := newCluster(t, 7*maxPartitionsPerCall)
 	for g := range c.logs {
 		c.watcher.Look(model.GroupID(g))
 	}
@@ -282,8 +260,7 @@ func TestSyncWaitsForAllEarlierChanges(t *testing.T) {
 func TestNoWakeUpIsLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const partitions = 4
-		c := newCluster(t, rapid.SampledFrom([]compat.Version{compat.V4, compat.V5, compat.V5}).Draw(t, "version"),
-			partitions)
+		c := newCluster(t, partitions)
 		delays := rapid.SampledFrom([]time.Duration{latency, latency, latency, 80 * latency, 3 * time.Second, -1})
 		c.delay = func() time.Duration { return delays.Draw(t, "delay") }
 		anyPartition, anyNode := rapid.IntRange(0, partitions-1), rapid.SampledFrom(leaderNames)
@@ -320,8 +297,7 @@ func TestNoWakeUpIsLost(t *testing.T) {
 				g := anyPartition.Draw(t, "partition")
 				c.set(g, log{rapid.OneOf(anyNode, rapid.Just[model.NodeID]("")).Draw(t, "leader"), c.logs[g].end})
 			},
-			"forget":  func(t *rapid.T) { c.leaders[anyNode.Draw(t, "node")].server.Forget("self") },
-			"upgrade": func(*rapid.T) { c.version = compat.V5 },
+			"forget": func(t *rapid.T) { c.leaders[anyNode.Draw(t, "node")].server.Forget("self") },
 			"run": func(t *rapid.T) {
 				c.run(rapid.SampledFrom([]time.Duration{latency, 10 * latency, time.Second, 5 * time.Second}).Draw(t, "for"))
 			},
@@ -344,7 +320,7 @@ func TestNoWakeUpIsLost(t *testing.T) {
 }
 
 func TestAFollowerGetsCommitNoticesInsteadOfReports(t *testing.T) {
-	c := newCluster(t, compat.V5, 1)
+	c := newCluster(t, 1)
 	c.follower = Follower{Replicates: true, HasCommitted: true}
 	c.wait()
 	c.run(100 * time.Millisecond)
@@ -364,7 +340,7 @@ func TestAFollowerGetsCommitNoticesInsteadOfReports(t *testing.T) {
 }
 
 func TestALateFollowerGetsAReport(t *testing.T) {
-	c := newCluster(t, compat.V5, 1)
+	c := newCluster(t, 1)
 	c.follower = Follower{Replicates: true}
 	_, ready := c.wait()
 	c.run(100 * time.Millisecond)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -70,15 +69,6 @@ func TestAListFailsWithOneCoordinator(t *testing.T) {
 	h.leaderless = model.FirstCoordinatorGroup
 	List(h, call.ListGroupPage{})
 	h.wantError(errNoLeader)
-}
-
-func TestAClusterWithoutConsumerGroupsHasAnEmptyList(t *testing.T) {
-	h := newHost(t)
-	h.latest.cluster = compat.V1
-	List(h, call.ListGroupPage{})
-	if list := resultOf[*call.GroupList](h); len(list.Groups) > 0 {
-		t.Errorf("got %+v", list)
-	}
 }
 
 func TestAConfigurationIsFreshOnRequest(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -21,20 +21,18 @@ var (
 
 // fakeCatalog has two coordinators, and the topic "orders" with two partitions.
 type fakeCatalog struct {
-	call.Catalog
+	grouptest.EmptyCatalog
 	version   uint64
-	cluster   compat.Version
 	restoring bool
 	orders    *model.Topic
 	sub       *model.Subscription // may be nil
 	share     model.ShareSettings // of every group
 }
 
-func (c *fakeCatalog) Version() uint64                { return c.version }
-func (c *fakeCatalog) ClusterVersion() compat.Version { return c.cluster }
-func (c *fakeCatalog) Tiering() model.Tiering         { return model.Tiering{Restoring: c.restoring} }
-func (c *fakeCatalog) Topics() []*model.Topic         { return []*model.Topic{c.orders} }
-func (c *fakeCatalog) ConfiguredGroups() []string     { return []string{"g"} }
+func (c *fakeCatalog) Version() uint64            { return c.version }
+func (c *fakeCatalog) Tiering() model.Tiering     { return model.Tiering{Restoring: c.restoring} }
+func (c *fakeCatalog) Topics() []*model.Topic     { return []*model.Topic{c.orders} }
+func (c *fakeCatalog) ConfiguredGroups() []string { return []string{"g"} }
 
 func (c *fakeCatalog) Topic(name string) (*model.Topic, bool) { return c.orders, name == c.orders.Name }
 
@@ -104,8 +102,8 @@ func newHost(t *testing.T) *fakeHost {
 	orders := &model.Topic{ID: 1, Name: "orders", Partitions: []model.GroupID{firstPartition, firstPartition + 1}}
 	return &fakeHost{
 		t:      t,
-		local:  fakeCatalog{version: 10, cluster: compat.V6, orders: orders},
-		latest: fakeCatalog{version: 11, cluster: compat.V6, orders: orders},
+		local:  fakeCatalog{version: 10, orders: orders},
+		latest: fakeCatalog{version: 11, orders: orders},
 	}
 }
 

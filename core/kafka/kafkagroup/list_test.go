@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,9 +15,6 @@ func (h *fakeHost) serveLists(names []string) (summaries int) {
 		c := h.sent[0]
 		h.sent = h.sent[1:]
 		req := c.req.(*call.ListGroups)
-		if h.local.cluster < compat.V7 && *req != (call.ListGroups{}) {
-			h.t.Errorf("a coordinator of version %d got %+v", h.local.cluster, req)
-		}
 		own := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			return call.GroupCoordinator(name, 2) != c.group
 		})
@@ -39,27 +35,25 @@ func TestPagesOfGroupsCostNoMoreThanTheyHold(t *testing.T) {
 		names = append(names, fmt.Sprintf("%c%03d", "fh"[i/100], i))
 	}
 	want := slices.Insert(slices.Clone(names), 100, "g") // only the catalog has it
-	for _, version := range []compat.Version{compat.V6, compat.V7} {
-		var got []string
-		summaries := 0
-		for page := (call.ListGroupPage{Limit: 7}); ; page.After = got[len(got)-1] {
-			h := newHost(t)
-			h.latest.cluster, h.latest.sub = version, subscriptionOfG()
-			List(h, page)
-			summaries += h.serveLists(names)
-			groups := resultOf[*call.GroupList](h).Groups
-			for _, g := range groups {
-				got = append(got, g.Name)
-			}
-			if len(groups) != int(page.Limit) {
-				break
-			}
+	var got []string
+	summaries := 0
+	for page := (call.ListGroupPage{Limit: 7}); ; page.After = got[len(got)-1] {
+		h := newHost(t)
+		h.latest.sub = subscriptionOfG()
+		List(h, page)
+		summaries += h.serveLists(names)
+		groups := resultOf[*call.GroupList](h).Groups
+		for _, g := range groups {
+			got = append(got, g.Name)
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("version %d lists %v", version, got)
+		if len(groups) != int(page.Limit) {
+			break
 		}
-		if version == compat.V7 && summaries > 2*len(want) {
-			t.Errorf("two coordinators sent %d summaries of %d groups", summaries, len(names))
-		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the pages list %v", got)
+	}
+	if summaries > 2*len(want) {
+		t.Errorf("two coordinators sent %d summaries of %d groups", summaries, len(names))
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -15,22 +14,15 @@ func validJoin() *call.JoinGroup {
 		ProtocolType: "consumer", Protocols: []call.NamedBytes{{Name: "range"}}}
 }
 
-func TestAGroupRequestNamesItsPrincipalFromVersion4(t *testing.T) {
-	for version, want := range map[compat.Version]string{compat.V3: "", compat.V4: "root"} {
-		h := newHost(t)
-		h.local.cluster = version
-		h.caller = &auth.Caller{Principal: "root", Builtin: auth.Admin}
-		Route(h, &call.SyncGroup{GroupMemberRef: memberOfG})
+func TestAGroupRequestNamesItsPrincipal(t *testing.T) {
+	h := newHost(t)
+	h.caller = &auth.Caller{Principal: "root", Builtin: auth.Admin}
+	Route(h, &call.SyncGroup{GroupMemberRef: memberOfG})
 
-		req, _ := next[*call.SyncGroup](h)
-		encoded := call.Encode(nil, req)
-		if needed, err := compat.OfCall(encoded); err != nil || needed != version {
-			t.Errorf("at version %d the request needs version %d, error %v", version, needed, err)
-		}
-		sent, err := call.Decode(encoded)
-		if err != nil || sent.(*call.SyncGroup).Principal != want {
-			t.Errorf("at version %d the coordinator gets %+v, error %v", version, sent, err)
-		}
+	req, _ := next[*call.SyncGroup](h)
+	sent, err := call.Decode(call.Encode(nil, req))
+	if err != nil || sent.(*call.SyncGroup).Principal != "root" {
+		t.Errorf("the coordinator gets %+v, error %v", sent, err)
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -21,8 +21,7 @@ type node struct {
 }
 
 type fakeCatalog struct {
-	call.Catalog
-	version compat.Version
+	grouptest.EmptyCatalog
 	brokers []model.Broker
 	leader  model.NodeID
 
@@ -31,10 +30,9 @@ type fakeCatalog struct {
 
 const visibleGroup, hiddenGroup model.GroupID = 1000, 1001
 
-func (c *fakeCatalog) ClusterVersion() compat.Version { return c.version }
-func (c *fakeCatalog) Brokers() []model.Broker        { return c.brokers }
+func (c *fakeCatalog) Brokers() []model.Broker { return c.brokers }
 
-func (c *fakeCatalog) Groups() []*model.Group { return make([]*model.Group, 2) }
+func (c *fakeCatalog) GroupCount() int { return 2 }
 
 func (c *fakeCatalog) Group(id model.GroupID) (*model.Group, bool) {
 	return &model.Group{ID: id, Kind: model.GroupPartition, Topic: model.TopicID(id),
@@ -66,8 +64,8 @@ func (n *node) Propose(command call.Request, done func()) {
 	n.proposals, n.done = command.(*call.SetKafkaLeaders).Leaders, done
 }
 
-func start(version compat.Version, listeners ...model.NodeID) (*node, *Recorder) {
-	n := &node{fakeCatalog: fakeCatalog{version: version}}
+func start(listeners ...model.NodeID) (*node, *Recorder) {
+	n := &node{}
 	for _, id := range listeners {
 		n.brokers = append(n.brokers, model.Broker{Node: id, Address: "h:1"})
 	}
@@ -102,7 +100,7 @@ func (n *node) expect(t *testing.T, r *Recorder, want model.NodeID) {
 }
 
 func TestALeaderProposesItselfUntilTheCatalogAgrees(t *testing.T) {
-	n, r := start(compat.V5, "n1", "n2")
+	n, r := start("n1", "n2")
 	n.expect(t, r, "n1")
 	n.expect(t, r, "n1")
 	n.leader = "n1"
@@ -118,7 +116,7 @@ func TestALeaderProposesItselfUntilTheCatalogAgrees(t *testing.T) {
 }
 
 func TestALeaderWithoutAListenerKeepsAWorkingBroker(t *testing.T) {
-	n, r := start(compat.V5, "n2", "n3")
+	n, r := start("n2", "n3")
 	n.expect(t, r, "n3") // it has a replica
 	n.leader = "n3"
 	n.expect(t, r, "")
@@ -129,7 +127,7 @@ func TestALeaderWithoutAListenerKeepsAWorkingBroker(t *testing.T) {
 }
 
 func TestALeaderWaitsForTheHandoverOfAPartitionWithKeyOrder(t *testing.T) {
-	n, r := start(compat.V5, "n1", "n2")
+	n, r := start("n1", "n2")
 	n.keyOrdered = true
 	n.leader = "n2"
 	for end := r.Next().Add(HandoverWait); r.Next() < end; {
@@ -157,7 +155,7 @@ func TestOnlyTheRecordedBrokerHandsOver(t *testing.T) {
 		"the successor is down": {recorded: "n1", down: "n2", isDeposed: true},
 	}
 	for name, c := range cases {
-		n, r := start(compat.V5, "n1", "n2", "n3")
+		n, r := start("n1", "n2", "n3")
 		n.leader = c.recorded
 		n.down = c.down
 		n.isDeposed = c.isDeposed
@@ -168,10 +166,8 @@ func TestOnlyTheRecordedBrokerHandsOver(t *testing.T) {
 	}
 }
 
-func TestNothingIsRecordedWithoutVersion5OrBrokers(t *testing.T) {
-	_, tooOld := start(compat.V4, "n1")
-	_, withoutKafka := start(compat.V5)
-	if tooOld.Next() != model.Never || withoutKafka.Next() != model.Never {
-		t.Errorf("comparisons are scheduled at %v and %v", tooOld.Next(), withoutKafka.Next())
+func TestNothingIsRecordedWithoutBrokers(t *testing.T) {
+	if _, r := start(); r.Next() != model.Never {
+		t.Errorf("a comparison is scheduled at %v", r.Next())
 	}
 }

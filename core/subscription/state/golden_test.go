@@ -38,13 +38,14 @@ func TestReleasedFormats(t *testing.T) {
 	})
 }
 
-// recordedLeaseField returns a field of package lease as the releases up to 0.6.0 had it.
+// recordedLeaseField returns a field of package lease as the recorded samples have it.
 func recordedLeaseField(path, value string) (string, string) {
+	path = strings.Replace(path, ".leases.View.", ".leases.", 1)
 	switch {
 	case strings.Contains(path, ".exactlyOnce."):
 		return strings.NewReplacer(".ledger.entries", ".ended", ".ledger", "", ".hasConfirmed", ".isShared",
 			".Range.From", ".interval.from", ".Range.To", ".interval.to").Replace(path), value
-	case !strings.Contains(path, ".leases.View.slots.items"):
+	case !strings.Contains(path, ".leases.slots.items"):
 		return path, value
 	case strings.HasSuffix(path, ".state"):
 		ackStates := map[string]string{}
@@ -53,7 +54,7 @@ func recordedLeaseField(path, value string) (string, string) {
 		}
 		value = ackStates[value]
 	}
-	return strings.NewReplacer(".leases.View.slots.items", ".slots", ".Range.From", ".offset",
+	return strings.NewReplacer(".leases.slots.items", ".slots", ".Range.From", ".offset",
 		".value.state", ".ack", ".value.until", ".extended", ".value.endedDelivery", ".buffered.ended",
 		".value.policy.OutlivesSession", ".detached", ".value.policy.SurvivesRecall", ".buffered.on",
 		".value.policy.OnePerKey", ".buffered.blocksKey", ".value", "").Replace(path), value

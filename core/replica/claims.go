@@ -65,9 +65,6 @@ func (r *Replica) SharesWith(node model.NodeID) bool {
 
 // announceStepDown ends the leader's claims.
 func (r *Replica) announceStepDown() {
-	if !r.comparesClaims() {
-		return
-	}
 	for _, p := range r.cfg.Group.Replicas {
 		if p.ID != r.cfg.Self {
 			r.send(&pb.Message{Type: pb.MsgForgetLeader.Enum(), To: new(uint64(p.ID)), From: new(uint64(r.cfg.Self)),

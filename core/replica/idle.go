@@ -20,14 +20,9 @@ import (
 
 // contact is what a leader knows of a follower beyond raft's progress.
 type contact struct {
-	heardAt model.Mono
-	sentAt  model.Mono // of the last append, snapshot or heartbeat; 0: a heartbeat is due
-	commit  uint64     // the highest that it has confirmed
-	forgot  bool       // it has forgotten the leader, and has not responded since
-}
-
-func (r *Replica) comparesClaims() bool {
-	return r.cfg.Liveness != nil
+	sentAt model.Mono // of the last append, snapshot or heartbeat; 0: a heartbeat is due
+	commit uint64     // the highest that it has confirmed
+	forgot bool       // it has forgotten the leader, and has not responded since
 }
 
 func (r *Replica) observeSent(m *pb.Message) {
@@ -36,9 +31,7 @@ func (r *Replica) observeSent(m *pb.Message) {
 	case pb.MsgHeartbeat:
 		r.heartbeatAt = r.s.Now()
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
-		if r.comparesClaims() {
-			m.Commit = new(r.commit) // raft leaves the field of a response unused
-		}
+		m.Commit = new(r.commit) // raft leaves the field of a response unused
 		return
 	default:
 		return
@@ -50,7 +43,6 @@ func (r *Replica) observeSent(m *pb.Message) {
 
 func (r *Replica) observeReceived(m *pb.Message) {
 	c := r.contacts[m.GetFrom()]
-	c.heardAt = r.s.Now()
 	isResponse := m.GetType() == pb.MsgAppResp || m.GetType() == pb.MsgHeartbeatResp
 	if isResponse && m.GetTerm() == r.term {
 		c.commit = max(c.commit, m.GetCommit())
@@ -68,7 +60,7 @@ func (r *Replica) Remind(follower model.ReplicaID) {
 		return
 	}
 	// After a restart, the follower may have lost its commit index too.
-	r.contacts[uint64(follower)] = contact{heardAt: r.contacts[uint64(follower)].heardAt, forgot: true}
+	r.contacts[uint64(follower)] = contact{forgot: true}
 	r.s.Touched(r.cfg.Group.ID)
 }
 
@@ -91,7 +83,6 @@ func (r *Replica) Rest() {
 
 // visitDebtors visits the live followers that owe a response, with the time that it may take on an idle node.
 func (r *Replica) visitDebtors(visit func(id uint64, patience time.Duration)) {
-	confirmsCommits := r.comparesClaims()
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(r.cfg.Self) || !r.isActive(id) {
 			return
@@ -100,7 +91,7 @@ func (r *Replica) visitDebtors(visit func(id uint64, patience time.Duration)) {
 		switch {
 		case pr.State != tracker.StateReplicate || pr.Match < r.log.last() || c.forgot:
 			visit(id, r.cfg.Heartbeat)
-		case confirmsCommits && c.commit < r.commit:
+		case c.commit < r.commit:
 			visit(id, 2*r.cfg.Heartbeat) // the commit notice and its response may each wait for a packet
 		}
 	})
@@ -108,7 +99,7 @@ func (r *Replica) visitDebtors(visit func(id uint64, patience time.Duration)) {
 
 // heartbeatIsDue reports whether an awake leader sends a heartbeat at this beat.
 func (r *Replica) heartbeatIsDue() bool {
-	if !r.comparesClaims() || r.beatsWithoutQuorum > 0 {
+	if r.beatsWithoutQuorum > 0 {
 		return true
 	}
 	isOverdue := func(id uint64, sentAt model.Mono, patience time.Duration) bool {

@@ -5,13 +5,7 @@ package replica
 
 // isActive reports whether a leader counts on a replica.
 func (r *Replica) isActive(id uint64) bool {
-	if id == uint64(r.cfg.Self) {
-		return true
-	}
-	if r.cfg.Liveness != nil {
-		return r.cfg.Liveness.Supports(r.peers[id])
-	}
-	return r.s.Now().Sub(r.contacts[id].heardAt) < r.cfg.Election
+	return id == uint64(r.cfg.Self) || r.cfg.Liveness.Supports(r.peers[id])
 }
 
 func (r *Replica) hasQuorum() bool {

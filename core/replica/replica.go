@@ -38,8 +38,7 @@ type Config struct {
 	// InTransit reports whether data sent to a node may still arrive over a slow link. The first
 	// call for a transfer sets *mark, which starts at 0. If it is nil, late data counts as lost.
 	InTransit func(node model.NodeID, mark *uint64) bool
-	// Liveness is the node's judgment of the others. If it is nil, a leader needs every Beat, and judges its followers by
-	// their responses.
+	// Liveness is the node's judgment of the others.
 	Liveness liveness.View
 	// TransferLeadership chooses the successor of a leader that is to lose its vote, and reports whether
 	// TransferTo has succeeded. If it is nil, any voter will do.

@@ -61,12 +61,13 @@ func TestOwnTermGate(t *testing.T) {
 	p.touched = true
 	p.drain()
 	w.lose = func(m *pb.Message) bool { // the others' acks of entries do not arrive
-		return m.GetTo() == 2 && m.GetType() == pb.MsgAppResp
+		isRival := m.GetFrom() == 3 && m.GetType() == pb.MsgPreVote
+		return isRival || (m.GetTo() == 2 && m.GetType() == pb.MsgAppResp)
 	}
 	w.peers[1].crash()
-	w.run(time.Second)
+	w.run(2 * time.Second)
 	if !p.r.IsLeader() {
-		w.elect(2)
+		t.Fatal("2 was not elected")
 	}
 	if p.r.Leading() || p.m.starts != 0 || p.r.Propose([]byte{9}) {
 		t.Fatalf("leads %v, started %d times, without an entry of its term applied", p.r.Leading(), p.m.starts)
@@ -177,7 +178,7 @@ func TestALargeEntryBesideAChangeOfMembersIsTaken(t *testing.T) {
 func TestLeadershipLostAnswersReads(t *testing.T) {
 	w := newWorld(t, 3)
 	p := w.elect(1)
-	w.lose = func(m *pb.Message) bool { return m.GetTo() == 1 || m.GetFrom() == 1 }
+	w.cut = 1
 	p.r.ReadIndex(1)
 	p.r.ReadIndex(2)
 	p.drain()
@@ -364,8 +365,8 @@ func TestTheClockIsRearmed(t *testing.T) {
 	if !p.r.IsLeader() || p.r.term > 4 {
 		t.Fatalf("role %v in term %d after quiet seconds", p.r.role, p.r.term)
 	}
-	if d := w.peers[2].r.Deadline(); d < w.now.Add(200*time.Millisecond) {
-		t.Fatalf("a follower's clock is due in %v", d.Sub(w.now))
+	if follower := w.peers[2].r; follower.lead != 1 || follower.VouchedDeadline() != model.Never {
+		t.Fatalf("a follower of %d has a clock that is due in %v", follower.lead, follower.VouchedDeadline().Sub(w.now))
 	}
 	p.crash()
 	w.run(2 * time.Second)

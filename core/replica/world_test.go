@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -25,6 +26,7 @@ type world struct {
 	ids   []uint64
 	sent  []*pb.Message
 	lose  func(*pb.Message) bool
+	cut   uint64 // the replica whose node is isolated
 	cfg   Config
 }
 
@@ -62,6 +64,7 @@ type machine struct {
 
 func (m *machine) Apply(_ group.Host, e group.Entry)          { m.applied = append(m.applied, e.Data[0]) }
 func (m *machine) Snapshot() []byte                           { return slices.Clone(m.applied) }
+func (m *machine) SnapshotPieces() wire.Pieces                { return wire.Pieces{m.Snapshot()} }
 func (m *machine) Restore(b []byte) error                     { m.applied = slices.Clone(b); return nil }
 func (m *machine) LeaderStart(group.Host)                     { m.starts++ }
 func (m *machine) LeaderStop(group.Host)                      { m.stops++ }
@@ -107,6 +110,7 @@ func (w *world) start(id uint64) *peer {
 	}
 	cfg := w.cfg
 	cfg.Group, cfg.Self = w.group, model.ReplicaID(id)
+	cfg.Liveness = p
 	p.m, p.replies = &machine{}, map[group.Ref]*model.Error{}
 	r, err := New(cfg, l, p.m, p, host{})
 	if err != nil {
@@ -193,6 +197,9 @@ func (w *world) deliver() {
 }
 
 func (w *world) hand(m *pb.Message) {
+	if m.GetFrom() == w.cut || m.GetTo() == w.cut {
+		return
+	}
 	if p := w.peers[m.GetTo()]; p != nil && p.r != nil && (w.lose == nil || !w.lose(m)) {
 		p.r.Step(m)
 		p.drain()
@@ -200,8 +207,28 @@ func (w *world) hand(m *pb.Message) {
 }
 
 // tick lets a replica campaign as soon as it wants to.
+// reaches stands for the heartbeats between nodes.
+func (p *peer) reaches(other *peer) bool {
+	return other != nil && other.r != nil && p.w.cut != p.id && p.w.cut != other.id
+}
+
+// Supports implements liveness.View.
+func (p *peer) Supports(r model.Replica) bool { return p.reaches(p.w.peers[uint64(r.ID)]) }
+
+// Handled implements liveness.View.
+func (p *peer) Handled(n model.NodeID) model.Mono {
+	if slices.ContainsFunc(p.w.ids, func(id uint64) bool { return node(id) == n && p.reaches(p.w.peers[id]) }) {
+		return p.w.now
+	}
+	return 0
+}
+
 func (p *peer) tick() {
-	if p.r.Tick(p.w.now, 0) {
+	var leaderHeard model.Mono
+	if leader := p.w.peers[p.r.lead]; p.reaches(leader) && leader.r.role == raft.StateLeader {
+		leaderHeard = p.w.now
+	}
+	if p.r.Tick(p.w.now, leaderHeard) {
 		p.r.Campaign()
 	}
 }

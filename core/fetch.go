@@ -13,7 +13,7 @@ import (
 // object store. All of them store the same bytes.
 
 // fetchAsk marks the asks of fetches. A replica answers them from its own files alone, so that two
-// damaged replicas do not wait for each other. Releases up to cluster version 4 treat them as copies.
+// damaged replicas do not wait for each other.
 const fetchAsk = copyAsk | 1<<60
 
 const objectStoreSource = "the object store"

@@ -15,9 +15,9 @@ import (
 )
 
 // OpenSegmentsFile holds the indexes of the segments that are being appended to, so that a start need not read those
-// segments. From cluster version 5, it is replaced after each checkpoint, and framed like the manifest. From version
-// 7, it also has the footers of the closed segments. A file that is missing, corrupt or outdated costs only time.
-// Closing all segments at a stop would not help after a crash, and would create small segments.
+// segments. It is replaced after each checkpoint, and framed like the manifest. It also has the footers of the closed
+// segments. A file that is missing, corrupt or outdated costs only time. Closing all segments at a stop would not help
+// after a crash, and would create small segments.
 //
 //	format | count | count × (group | segment.SavedIndexes | from format 2: segment.ClosedFiles)
 const OpenSegmentsFile = "OPEN_SEGMENTS"

@@ -10,7 +10,7 @@ import (
 )
 
 // ScrubFile holds the position of the background scrub. It is overwritten in place and never synced,
-// because losing it costs only a new pass. Releases up to cluster version 4 ignore it.
+// because losing it costs only a new pass.
 //
 //	0 crc32c  u32  of the rest of the file
 //	4 length  u8
@@ -18,7 +18,7 @@ import (
 const ScrubFile = "SCRUB"
 
 // DamageFile holds the places of ranges that could not be repaired, and is written like ScrubFile. Without it, only a
-// read or the scrub finds them again. Releases up to cluster version 5 ignore it.
+// read or the scrub finds them again.
 const DamageFile = "DAMAGE"
 
 const (

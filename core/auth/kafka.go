@@ -11,7 +11,7 @@ import (
 // listener that needs this operation, which the listener states in Caller.Kafka. RulesOf drops the other ACLs, and
 // each that remains passes the gateway's checks for the permission that includes its operation.
 
-// Kafka's operations. They need cluster version 6. The numbers are Kafka's plus KafkaOffset.
+// Kafka's operations. The numbers are Kafka's plus KafkaOffset.
 const (
 	KafkaAll Permission = KafkaOffset + 2 + iota
 	KafkaRead

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// OIDCGroupPrefix starts the principals that stand for all members of a group at the OIDC issuer. Rules can name them
-// from cluster version 6 on. Quotas cannot.
+// OIDCGroupPrefix starts the principals that stand for all members of a group at the OIDC issuer. Rules can name them,
+// but quotas cannot.
 const OIDCGroupPrefix = "oidc-group:"
 
 // Groups is a set of group principals: sorted, and one per line, which keeps a Caller comparable.

@@ -71,7 +71,7 @@ type Policy struct {
 	// Version is the metadata version of the last change, and Revoked that of the last revocation.
 	Version, Revoked uint64
 	// Suspended refuses all callers but the builtin ones, after a recovery has found that the policy is out of date.
-	// It needs cluster version 6, and is not part of Code.
+	// It is not part of Code.
 	Suspended bool
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Viewer is what a Kafka consumer group stores of a member's Caller, to decide between its requests which topics it
-// may see. The zero value sees all. It needs cluster version 6.
+// may see. The zero value sees all.
 type Viewer struct {
 	Principal string
 	Groups    Groups // only those that had rules, because a token can have hundreds

@@ -22,7 +22,7 @@ const (
 )
 
 // StampLogAppendTime is the StampTimes of a batch whose messages all have its append time as their timestamp, with
-// the flag that says so. It needs cluster version 5. The messages keep their event times.
+// the flag that says so. The messages keep their event times.
 const StampLogAppendTime = stampBounded | stampUsesAppendTime | stampReplacesTimes
 
 // HasLogAppendTime reports whether the batch was stamped with StampLogAppendTime.

@@ -47,7 +47,7 @@ type SkipMessage struct {
 	Subscription string
 	PartitionOffset
 	// End, unless it is 0, extends the skip to [Offset, End). Offsets with nothing to skip are then passed over
-	// instead of refused. It needs cluster version 7.
+	// instead of refused.
 	End model.Offset
 	// Discard acknowledges the message without a dead letter. A subscription without a dead-letter topic needs it.
 	Discard bool

@@ -48,7 +48,7 @@ func codeDeadLetterStatus(c *wire.Codec, s *DeadLetterStatus) {
 	wire.Int(c, &s.LastLoss)
 }
 
-// DeadLetterBacklog describes a dead-letter topic. Before cluster version 7, its status has only Waiting.
+// DeadLetterBacklog describes a dead-letter topic.
 type DeadLetterBacklog struct {
 	DeadLetterStatus
 	AtMost   bool   // the counts can include letters that were compacted, or handled by a subscription of the topic

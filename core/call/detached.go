@@ -7,7 +7,7 @@ import (
 )
 
 // Detached makes the leases of a shared-mode pull independent of the member's session, for
-// consumers that send no heartbeats. It needs cluster version 2.
+// consumers that send no heartbeats.
 //
 //   - A lease ends only by an ack, a nack, a seek or its deadline, and any caller can extend it.
 //   - After a lease expires, the message waits for the backoff, as after a nack.

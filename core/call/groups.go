@@ -76,7 +76,7 @@ func (m *GroupMemberRef) Sender() *GroupMemberRef { return m }
 
 // GroupCharge is part of the requests that can make a group larger.
 type GroupCharge struct {
-	// Principal is charged for the growth. The gateway sets it, from cluster version 4 on.
+	// Principal is charged for the growth. The gateway sets it.
 	Principal string
 }
 
@@ -192,7 +192,7 @@ type GroupOffset struct {
 	Partition model.Partition
 	Offset    int64 // of the next message to read
 	Metadata  string
-	// Epoch is what the client has sent with the offset, from cluster version 5 on. Backups leave it out, because a
+	// Epoch is what the client has sent with the offset. Backups leave it out, because a
 	// restored cluster counts epochs anew.
 	Epoch CommittedEpoch
 }

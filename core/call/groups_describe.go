@@ -95,13 +95,13 @@ type GroupDescription struct {
 	Offsets    []GroupOffset
 	Partitions []GroupPartition // those that are assigned or have an offset, by topic and number
 	// Unassigned are the other partitions of the topics that the group has read, without their bounds. The gateway adds
-	// them from cluster version 7 on.
+	// them.
 	Unassigned []GroupPartition
 
-	// These need cluster version 6, and a request for members and offsets. The gateway moves Progress into Partitions.
+	// These need a request for members and offsets. The gateway moves Progress into Partitions.
 	Health   GroupHealth
 	Progress []OffsetProgress
-	Losses   LostMessages // it needs cluster version 7
+	Losses   LostMessages
 
 	// These are set for a group of the consumer type. Its Members have their partitions in the classic encoding.
 	AssignmentEpoch int32
@@ -151,7 +151,7 @@ func (p *GroupPartition) Lag() (uint64, bool) {
 
 // ListGroups lists the consumer groups of a cluster or a coordinator. The response is a *GroupList.
 type ListGroups struct {
-	// The gateway sets these for a ListGroupPage, from cluster version 7 on.
+	// The gateway sets these for a ListGroupPage.
 	After string
 	Limit uint32
 }

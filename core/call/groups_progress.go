@@ -7,15 +7,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the facts from which core/diagnosis judges a consumer group. A coordinator reports them from
-// cluster version 6 on. A new leader knows only when the whole group last changed.
+// This file has the facts from which core/diagnosis judges a consumer group. A new leader knows only when the whole
+// group last changed.
 
 // GroupHealth describes a whole consumer group.
 type GroupHealth struct {
 	Now            model.Wall    // by the coordinator's clock
 	RebalancingFor time.Duration // since it was last stable or empty
 	Awaited        string        // the first member that the rebalance waits for, if any
-	Restarts       GroupRestarts // it needs cluster version 7
+	Restarts       GroupRestarts
 }
 
 // GroupRestarts describes a group without any offset whose members keep leaving soon and being replaced. It is zero
@@ -41,10 +41,10 @@ type CommitProgress struct {
 	// of its partitions, and ends with its last one. Window is 0 until the leader has measured long enough.
 	Window   time.Duration
 	Advanced uint64
-	Long     Advance // it ends with Window, and needs cluster version 7
+	Long     Advance // it ends with Window
 }
 
-// OffsetProgress is the CommitProgress of one of GroupDescription.Offsets or, from cluster version 7 on, of another
+// OffsetProgress is the CommitProgress of one of GroupDescription.Offsets or of another
 // partition of a topic that the group has read.
 type OffsetProgress struct {
 	TopicID   model.TopicID

@@ -9,14 +9,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// MemberHeartbeat is the ExtendLease of a member that takes part in handovers. Before cluster version 5, the gateway
-// ignores the report. Afterwards the call fails with FENCED only if the session has ended.
+// MemberHeartbeat is the ExtendLease of a member that takes part in handovers. The call fails with FENCED only if the
+// session has ended.
 type MemberHeartbeat struct {
 	ExtendLease
 	Report MemberReport
 }
 
-// MemberHeartbeatResult has no assignment before cluster version 5.
+// MemberHeartbeatResult answers MemberHeartbeat.
 type MemberHeartbeatResult struct{ Assignment *Assignment }
 
 func (c *MemberHeartbeat) client() *row { return rowOf(c) }
@@ -35,9 +35,9 @@ type MemberReport struct {
 	Stale []model.Partition
 	// Released lists the handovers for which no handler runs and all acks have been answered.
 	Released []HandoverID
-	// Drain is nil unless the member is stopping. The gateway drops it before cluster version 6.
+	// Drain is nil unless the member is stopping.
 	Drain *Drain
-	// Handlers is for the diagnosis. The gateway drops it before cluster version 7.
+	// Handlers is for the diagnosis.
 	Handlers Handlers
 }
 
@@ -56,11 +56,11 @@ type Assignment struct {
 	// ValidFor counts from when the request was sent. That long, no other member gets this one's messages, except through
 	// a handover or a seek. It is 0 while leases are ending, and the request is then to be repeated.
 	ValidFor time.Duration
-	// Skipped lists the messages that an operator has recently skipped. It needs cluster version 6.
+	// Skipped lists the messages that an operator has recently skipped.
 	Skipped []PartitionOffset
-	// Paused says that no handler should start. It needs cluster version 7.
+	// Paused says that no handler should start.
 	Paused bool
-	// AcceptsUnstarted says that every node honors a client's Nack with Unsent. It is set from cluster version 7.
+	// AcceptsUnstarted says that a client may nack with Unsent. It is set in shared mode.
 	AcceptsUnstarted bool
 }
 

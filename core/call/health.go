@@ -9,7 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the facts that a coordinator adds to a Description from cluster version 6 on.
+// This file has the facts that a coordinator adds to a Description.
 // Package core/diagnosis judges them.
 
 // MaxClientInfoBytes bounds each field of a ClientInfo.
@@ -230,7 +230,7 @@ func descriptionFields() tagged.Fields[any] {
 		unhandledField(), deletedField())
 }
 
-// Known reports whether the coordinator has filled in the facts, which needs cluster version 6.
+// Known reports whether the coordinator has filled in the facts. Release 0.7.0 does not while its catalog lags.
 func (h *Health) Known() bool { return h.Now != 0 }
 
 func nackCursorsFields() tagged.Fields[any] {

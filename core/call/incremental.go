@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// From cluster version 6, the grants of an ordered member can be incremental, so that a pull costs nothing for
+// The grants of an ordered member can be incremental, so that a pull costs nothing for
 // partitions that have not changed. A partition is idle while its grant is simply "from the cursor on": no message is
 // out, acked ahead of the cursor or has failed, and it is not moving. The gateway remembers the idle ranges from one
 // pull to the next, and the coordinator lists only their changes:

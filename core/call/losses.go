@@ -9,7 +9,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the counts of messages that no consumer has handled. They need cluster version 7.
+// This file has the counts of messages that no consumer has handled.
 
 // AnnounceLogStart tells a coordinator that a partition's messages below Start are deleted. The response is a *Done,
 // once the losses of its subscriptions and consumer groups are recorded.
@@ -71,7 +71,7 @@ func (p *SubscriptionPartition) Backlog() (count uint64, atMost bool) {
 // Backlog returns how many stored messages are unacknowledged, in flight or not, and whether that is only an upper
 // bound. It is unknown while a partition is unavailable.
 func (r *GetSubscriptionResult) Backlog() (count uint64, atMost, known bool) {
-	// Before cluster version 6, a coordinator does not say what is acknowledged beyond the cursors.
+	// Only the facts of a diagnosis say what is acknowledged beyond the cursors.
 	atMost = r.MayOvercount || !r.Description.Health.Known()
 	for i := range r.Partitions {
 		if r.Partitions[i].Err != nil {

@@ -9,7 +9,7 @@ import (
 // MaxNackErrorBytes bounds the error text of a nack. It is the limit of a Pub/Sub attribute value.
 const MaxNackErrorBytes = 1024
 
-// NackDetail is what a nack adds from cluster version 3 on; see Nack.
+// NackDetail is what a nack says beyond its offsets; see Nack.
 type NackDetail struct {
 	Error  string
 	Reject bool

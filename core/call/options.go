@@ -17,8 +17,8 @@ type Options struct {
 	RemoveLabels []string
 	// Exclusive makes a creation fail with ALREADY_EXISTS if another request created the name.
 	Exclusive bool
-	Cleanup   model.Cleanup // for topics; it selects the kind, which needs cluster version 3
-	// KafkaConfig and RemoveKafkaConfig change model.Topic.KafkaConfig like labels. They need cluster version 4.
+	Cleanup   model.Cleanup // for topics; it selects the kind
+	// KafkaConfig and RemoveKafkaConfig change model.Topic.KafkaConfig like labels.
 	KafkaConfig       model.Labels
 	RemoveKafkaConfig []string
 

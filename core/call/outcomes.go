@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file has the facts of a diagnosis that need cluster version 7.
+// This file has the facts of a diagnosis about outcomes and progress.
 
 const judgingOutcomes = "measuring the outcomes of deliveries"
 

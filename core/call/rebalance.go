@@ -16,7 +16,7 @@ type NodeReport struct {
 	Leads      []GroupReport // Bytes is the size on disk
 	Copies     []GroupReport // Bytes is the amount copied so far
 
-	CapacityBytes uint64 // how much its replicas can fill; 0 before cluster version 5
+	CapacityBytes uint64 // how much its replicas can fill
 }
 
 // balancingByBytes names the tagged fields of this file.
@@ -87,7 +87,7 @@ type RebalanceStatus struct {
 	Running, Queued, Blocked uint32
 	Pinned                   uint32
 	Moves                    []MoveStatus // running, blocked, then queued; long lists are truncated
-	Disks                    []DiskStatus // of the nodes that report; none before cluster version 5
+	Disks                    []DiskStatus // of the nodes that report
 }
 
 // DiskStatus is how much of a node's capacity its replicas fill.

@@ -106,7 +106,7 @@ type ClearLosses struct{}
 // ConfirmAccess is the metadata command that ends the suspension of tokens and rules.
 type ConfirmAccess struct{}
 
-// InspectReplicas asks a node for a ReplicaReport. Only release 0.5.0 sends it; later ones send InspectNode.
+// InspectReplicas asks a node for a ReplicaReport. No node sends or serves it. It keeps its kind from reuse.
 type InspectReplicas struct {
 	Lost       []model.NodeID
 	MapVersion uint64 // that the node must have applied
@@ -207,8 +207,7 @@ func codeLoss(c *wire.Codec, l *Loss) {
 	c.Bool(&l.Reported)
 }
 
-// withoutStoreSuffix stands for Loss.WithoutStore, for which the layout of cluster version 5 has no field. A cluster
-// without a quorum cannot leave that version. Release 0.5.0 keeps the suffix, and shows it as a part of the name.
+// withoutStoreSuffix stands for Loss.WithoutStore, for which the layout of cluster version 5 has no field.
 const withoutStoreSuffix = " (without the object store)"
 
 func codeLossName(c *wire.Codec, l *Loss) {

@@ -39,7 +39,7 @@ type ListScheduledResult struct {
 	Pending  uint64
 	Problem  string // why due messages are not released, if they are not
 	// Lost counts the pending messages that are in lost objects. LostIDs has the first of them, up to the
-	// size of a page. Only the first page has both, from cluster version 4 on.
+	// size of a page. Only the first page has both.
 	Lost    uint64
 	LostIDs []string
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Scope limits a shared-mode pull to some partitions. A member can have one pull for each of several scopes at a time.
-// It needs cluster version 6. A nil Scope has all partitions, and none changes after its first use.
+// A nil Scope has all partitions, and none changes after its first use.
 type Scope struct {
 	Partitions []model.Partition // ascending; at least one
 	// Window lowers the number of messages in a partition that can be leased or await redelivery; 0: it does not.

@@ -181,7 +181,6 @@ func forwardedCalls() []row {
 		{call: is[GetGroup](), kind: 233, since: v3, feature: consumerGroups,
 			response: is[GroupDescription](), result: is[GroupDescription](),
 			effect: reads, repeatable: always, wait: noWait, access: custom, audit: never},
-		// Before version 3, the gateway responds with an empty list.
 		{call: is[ListGroups](), kind: 235, since: v3, feature: ungated, fields: listGroupsFields(),
 			response: is[GroupList](), result: is[GroupList](),
 			effect: reads, repeatable: always, wait: noWait, access: filtered, audit: never},

@@ -14,7 +14,7 @@ type EnableTiering struct {
 	Marked bool // the cluster's marker object exists
 }
 
-// DescribeTier asks a partition's leader for its TierStatus. From cluster version 4 on, the metadata leader
+// DescribeTier asks a partition's leader for its TierStatus. The metadata leader
 // responds too, with BackupEnd alone: the saved catalog has all groups below that ID.
 type DescribeTier struct{}
 
@@ -27,7 +27,7 @@ type TierStatus struct {
 	TieredBytes  uint64
 	PendingBytes uint64    // of closed segments that are not uploaded yet
 	Problem      string    // why the leader cannot use the store; empty if it can
-	Reads        TierReads // set with Problem, from cluster version 7 on
+	Reads        TierReads // set with Problem
 }
 
 // TierReads says which reads a TierStatus.Problem concerns. One that concerns only writes holds up no consumer.

@@ -5,7 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// namesHost implements producernames.Host.
+// namesHost implements ProducerNamesHost.
 type namesHost struct{ requestHost }
 
 func (h namesHost) OpenName(name string, then func(*call.OpenProducerCallResult)) {

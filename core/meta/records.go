@@ -11,7 +11,7 @@ import (
 )
 
 // From cluster version 4 on, a topic or subscription in a snapshot is its version 1 layout followed by
-// tagged fields. The tags from settings.FirstTag on belong to its settings.
+// tagged fields. The tags from call.FirstSettingTag on belong to its settings.
 
 var topicFields = tagged.Within(func(t *model.Topic) *model.TopicSettings { return &t.Settings },
 	call.TopicSettings.Tagged(),

@@ -7,7 +7,7 @@ import (
 )
 
 // The settings PubSubName and DeclaredGroup decide a subscription's Alias and ShareGroup, by which the clients of the
-// other protocols find it. Without them, which is always so before cluster version 7, nothing here has an effect.
+// other protocols find it. Without them, nothing here has an effect.
 
 // followNames completes next, the definition that is to replace old. For a creation, old is the zero value.
 func (s *state) followNames(old, next *model.Subscription) *model.Error {

@@ -15,7 +15,7 @@ func (h Health) String() string {
 	return [...]string{"up", "unreachable", "failed"}[min(h, NodeFailed)]
 }
 
-// NodeState is the part of a Node that the reconciler maintains. It is zero at cluster version 1.
+// NodeState is the part of a Node that the reconciler maintains.
 type NodeState struct {
 	Rack     string // empty: unknown
 	Health   Health
@@ -23,7 +23,7 @@ type NodeState struct {
 	Failures uint8  // recent transitions to NodeFailed
 	Outages  uint32 // transitions to NodeUnreachable; a node whose catalog lags can miss the states between two
 
-	// The rest is zero before cluster version 5.
+	// Snapshots have the rest from cluster version 5 on.
 	Weight  uint16 // its disk's capacity in percent of the median; 0: StandardWeight
 	Crowded bool   // balancing cannot bring its disk's used share near the mean, so new partitions avoid it
 }

@@ -27,8 +27,8 @@ func IsBroker(c Catalog, node NodeID) bool {
 // predecessor, which is how consumers notice that their offsets belong to another log.
 type LeaderEpoch uint64
 
-// KafkaLeader is the broker to which Kafka clients are sent for a partition. It is zero before cluster version 5, and
-// until the partition's leader has recorded one.
+// KafkaLeader is the broker to which Kafka clients are sent for a partition. It is zero until the partition's leader
+// has recorded one.
 type KafkaLeader struct {
 	Node  NodeID
 	Epoch LeaderEpoch

@@ -52,4 +52,3 @@ type ObjectInfo struct {
 	Key  string
 	Size int64 // bytes
 }
-

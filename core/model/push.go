@@ -18,7 +18,7 @@ const (
 )
 
 // Push makes the broker post a subscription's messages to an HTTP endpoint. Without a URL it is a pull
-// subscription. In an update, zero fields keep their values. It needs cluster version 3.
+// subscription. In an update, zero fields keep their values.
 type Push struct {
 	URL         PushURL
 	Format      PushFormat
@@ -163,7 +163,7 @@ func (p Push) Patch(update Push) (Push, *Error) {
 	return p, nil
 }
 
-// WithoutEndpoint returns what a pull subscription keeps for its next URL, from cluster version 6 on. That is
+// WithoutEndpoint returns what a pull subscription keeps for its next URL. That is
 // nothing unless there is a setting that the Pub/Sub API cannot express.
 func (p Push) WithoutEndpoint() Push {
 	hasOwnConcurrency := p.Concurrency != 0 && p.Concurrency != DefaultPushConcurrency

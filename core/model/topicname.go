@@ -3,8 +3,7 @@ package model
 // MaxTopicNameBytes is Kafka's limit.
 const MaxTopicNameBytes = 249
 
-// ValidateTopicName checks a name against [A-Za-z0-9._-]{1,249}. Names that ValidateName
-// refuses can be created from cluster version 3 on.
+// ValidateTopicName checks a name against [A-Za-z0-9._-]{1,249}. That allows more than ValidateName does.
 func ValidateTopicName(field, name string) *Error {
 	switch {
 	case name == "":

@@ -5,7 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// What a partition keeps of a producer, from cluster version 7:
+// What a partition keeps of a producer:
 //
 //	active -> idle       no batch for model.ProducerIdle; the last model.IdleProducerMemory batches remain
 //	idle -> fence        it expires, has a name and an epoch above 1; only the epoch remains, and bars older ones

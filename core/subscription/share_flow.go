@@ -12,7 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
-// This file applies package shareflow to the pulls of share consumers.
+// This file applies the rules in shareflow*.go to the pulls of share consumers.
 
 func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil

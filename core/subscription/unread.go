@@ -17,7 +17,7 @@ import (
 
 // This file has the leader's rules for the messages that a Pub/Sub stream has sent and its client has not read. They
 // can wait for longer than any lease, on a slow link or while the library is full, and they are lost if the stream
-// ends. Package receipt says what each client has shown.
+// ends. The code in receipt*.go says what each client has shown.
 
 // assumedDeadline stands for the ack deadline of a stream that has not pulled from this leader. Most of Google's
 // libraries use it.
@@ -62,7 +62,7 @@ func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
 	return c.client.Room(now)
 }
 
-// hasShortLeases reports whether a client's leases last for receipt.ShortLease until it extends them.
+// hasShortLeases reports whether a client's leases last for ShortLease until it extends them.
 func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false

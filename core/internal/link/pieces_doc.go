@@ -1,6 +1,6 @@
 package link
 
-// The code in pieces*.go sends raft messages that are too large for one packet, from cluster version 5.
+// The code in pieces*.go sends raft messages that are too large for one packet.
 //
 // A node sends a peer one message at a time, and one piece of it at a time. The peer answers each piece with
 // the number of bytes that it holds, and the next piece starts there. A lost piece or answer therefore costs

@@ -12,8 +12,7 @@ import (
 )
 
 // A pull that names this node's rack reads each partition from a replica in that rack. The
-// partition's leader says which replicas are in sync. Nodes have racks only from cluster
-// version 2 on, so every follower then accepts call.FollowerRead.
+// partition's leader says which replicas are in sync.
 
 const (
 	// refreshFollowerAfter is when one pull asks the leader again. Other pulls use the old

@@ -14,7 +14,7 @@
 // fifth of a target's usable space free. A group that shrinks drops its unhealthy replicas first.
 // Balancing also waits for up to 15 seconds after a node starts.
 //
-// From cluster version 5 on, balancing also evens out the used shares of the disks, and the counts are
+// Balancing also evens out the used shares of the disks, and the counts are
 // proportional to the disks' sizes. Where the two conflict, the shares win; see disks.go. If another
 // program takes disk space, replicas can move away within three minutes. New partitions avoid unreachable
 // nodes and those that are much fuller than the rest, unless too few others exist.

@@ -39,7 +39,6 @@ func SettingsOf(c model.Catalog) model.Tiering {
 	return c.Tiering()
 }
 
-
 // LocalRetention returns how long a topic's uploaded messages stay on disk; 0: until retention removes them.
 // A hidden topic follows its owner. The default is not stored in the topic, where it would conflict with
 // a shorter retention.
@@ -65,4 +64,3 @@ func ownLocalRetention(c model.Catalog, t *model.Topic) time.Duration {
 	}
 	return min(DefaultLocalRetention, t.Retention())
 }
-

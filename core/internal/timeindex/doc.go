@@ -14,8 +14,7 @@
 //
 // A lookup runs at a gateway (Service). It asks the leader for the first gap or span that can hold the timestamp,
 // reads that like any consumer, and repeats until it has a message. It then gives the leader the bounds that it has
-// seen. So a gap is read once, and a bound that compaction or a deletion left too high is corrected once. Before
-// cluster version 4, the whole log is a gap and stays one.
+// seen. So a gap is read once, and a bound that compaction or a deletion left too high is corrected once.
 //
 // A span also bounds how far its timestamps are ahead of their append times. If they follow the clock, the index of
 // append times therefore leads to the message, however large the span is.
@@ -30,5 +29,4 @@
 //
 //   - A span ends at 4 MiB or with its segment. Beyond 1,024 spans, adjacent ones are merged up to 0.3% of the log.
 //   - A node runs 16 reads of 1 MiB for its lookups, which take turns. Workers decode them, 4 MiB or one batch per job.
-//   - Before cluster version 4, a lookup fails after 256 MiB.
 package timeindex

@@ -18,7 +18,7 @@ import (
 //	Stable -------------------> Assigning ----------------> Reconciling ----------------> Stable
 //
 // The first step raises the group's epoch, which is its Generation, and the second sets the assignment's epoch to that.
-// A change of the topics takes both steps at once. Package assignment has the third.
+// A change of the topics takes both steps at once. AssignedMember has the third.
 
 // maxPatterns bounds the distinct regular expressions of a group, for each of which the leader keeps its matches.
 const maxPatterns = 32

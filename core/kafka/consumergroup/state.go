@@ -38,7 +38,7 @@ type consumerGroup struct {
 
 	losses    loss.Record
 	logStarts map[partitionID]model.Offset // as last recorded, of partitions with an offset
-	uses      *offsetUses                  // nil until its first request or sweep at cluster version 7
+	uses      *offsetUses                  // nil until its first request or sweep
 
 	// Of a group of the consumer type.
 	assignmentEpoch int32        // the Generation for which the members' targets were computed

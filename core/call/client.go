@@ -137,17 +137,17 @@ type (
 		Started model.Wall
 
 		Detached *Detached // nil: the leases end with the member's session
-		Buffered Buffered  // it needs Detached, and has no effect before cluster version 6
+		Buffered Buffered  // it needs Detached
 		// Ahead marks a pull that was sent before the response to the previous one arrived. It is
 		// served after that pull if its response had More, and is otherwise Declined.
 		Ahead bool
 		// KafkaBatches says that the client reads batch.Kafka, so such a batch can count with its stored size.
 		KafkaBatches bool
-		// FlowControl has no effect in shared mode without key order, or before cluster version 5.
+		// FlowControl has no effect in shared mode without key order.
 		FlowControl FlowControl
 		// Peek makes the pull only wait. It returns without messages as soon as there are some.
 		Peek bool
-		// Client is shown with the member from cluster version 6 on.
+		// Client is shown with the member.
 		Client ClientInfo
 		Scope  *Scope // it needs Detached, and no PullSequence
 		// Consumer must fit Detached, Buffered and PullSequence.
@@ -171,7 +171,7 @@ type (
 		More bool
 		// Declined is the whole response to a pull with Ahead that was not served. Its sequence is unused.
 		Declined bool
-		// Continuations is set in ordered mode, from cluster version 6 on.
+		// Continuations is set in ordered mode.
 		Continuations []Continuation
 		// WaitLimit is as in Granted, for a caller that waits in several pulls.
 		WaitLimit time.Duration
@@ -189,7 +189,7 @@ type (
 		Generation   model.Generation
 		UpTo         []PartitionOffset
 		Offsets      []PartitionOffset
-		// Deliveries is empty, or has the delivery of each of Offsets. With key ordering and from cluster version 5 on,
+		// Deliveries is empty, or has the delivery of each of Offsets. With key ordering,
 		// a message is then left out if that lease has ended; see model.ReasonLeaseEnded.
 		// Exactly-once delivery requires them.
 		Deliveries []uint64
@@ -212,17 +212,17 @@ type (
 		Deliveries   []uint64
 		Delay        time.Duration // until they come again; AtOnce: none; 0: the subscription's backoff
 		Sequence     uint64        // its number among the member's, from which a repeat is known; 0: none
-		// Unsent marks shared-mode messages that never reached a consumer. From cluster version 3 on,
-		// they use no attempt and have no delay.
+		// Unsent marks shared-mode messages that never reached a consumer.
+		// They use no attempt and have no delay.
 		Unsent bool
 		// Error says why processing failed. It is shortened as by NackError, and a dead letter carries
-		// that of its last attempt. It is dropped before cluster version 3. With Unsent, it says that the
+		// that of its last attempt. With Unsent, it says that the
 		// consumer's dependency has failed, which only the diagnosis shows.
 		Error string
 		// Reject dead-letters the messages at once. It needs a dead-letter topic and cluster version 3.
 		Reject bool
 		// MemberLost says that the consumer has gone without finishing the messages, so that any of them may be the
-		// cause. It has no effect with Unsent or Reject, and needs cluster version 6.
+		// cause. It has no effect with Unsent or Reject.
 		MemberLost bool
 	}
 	// ExtendLease without offsets is the heartbeat.

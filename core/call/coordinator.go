@@ -233,7 +233,7 @@ type CursorState struct {
 	Returned  uint64 // deliveries that ended without an ack, ever
 	Waits     string // what holds up delivery; empty: nothing, or not for long
 
-	// These need cluster version 6. Before it, the gateway derives Obstacle from Waits.
+	// These need cluster version 6.
 	Obstacle Obstacle
 	Health   PartitionHealth
 

@@ -200,8 +200,8 @@ type CreateTopicRequest struct {
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The replication factor: 1, 3 or 5 (default 3).
 	Replicas uint32 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// Default: 7 days. More than 30 days needs cluster version 2. A value of
-	// 9223372037s or more means forever, and is reported as 9223372036.854775807s.
+	// Default: 7 days. A value of 9223372037s or more means forever, and is reported as
+	// 9223372036.854775807s.
 	RetentionTime *durationpb.Duration `protobuf:"bytes,4,opt,name=retention_time,json=retentionTime,proto3" json:"retention_time,omitempty"`
 	// The size limit per partition; 0 means unlimited.
 	RetentionBytes uint64 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`
@@ -311,8 +311,7 @@ func (x *CreateTopicRequest) GetCleanup() *Cleanup {
 	return nil
 }
 
-// Cleanup holds a topic's compaction settings, which need cluster version 3. An update
-// changes only the fields that are set.
+// Cleanup holds a topic's compaction settings. An update changes only the fields that are set.
 type Cleanup struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Policy CleanupPolicy          `protobuf:"varint,1,opt,name=policy,proto3,enum=tapedeck.v1.CleanupPolicy" json:"policy,omitempty"`
@@ -735,9 +734,9 @@ type PartitionInfo struct {
 	LeaderAddress string `protobuf:"bytes,9,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// Absent if the cluster does not use an object store, or if error is set.
 	Tiering *PartitionTiering `protobuf:"bytes,10,opt,name=tiering,proto3" json:"tiering,omitempty"`
-	// The first retained offset appended at or after the request's time, or the high watermark if
-	// there is none. Absent without a time, if the lookup failed, and from release 0.1.0.
-	// For the request's event_time, see SeekRequest; releases up to 0.3.0 do not report that.
+	// The first retained offset appended at or after the request's time, or the high watermark if there
+	// is none. Absent without a time, or if the lookup failed. For the request's event_time, see
+	// SeekRequest.
 	OffsetAtTime *uint64 `protobuf:"varint,11,opt,name=offset_at_time,json=offsetAtTime,proto3,oneof" json:"offset_at_time,omitempty"`
 	// Absent if the topic is not compacted, or if error is set.
 	Compaction *PartitionCompaction `protobuf:"bytes,12,opt,name=compaction,proto3" json:"compaction,omitempty"`
@@ -1195,7 +1194,7 @@ type Durability struct {
 	// Why survives_rack_loss is false. Empty if no node has a rack.
 	RackRisk string `protobuf:"bytes,6,opt,name=rack_risk,json=rackRisk,proto3" json:"rack_risk,omitempty"`
 	// The number of further nodes that can fail now without stopping a partition. Replicas that are
-	// down, behind or low on disk space do not count. Absent in responses from older releases.
+	// down, behind or low on disk space do not count.
 	LossesToleratedNow *uint32 `protobuf:"varint,7,opt,name=losses_tolerated_now,json=lossesToleratedNow,proto3,oneof" json:"losses_tolerated_now,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1541,7 +1540,7 @@ type UpdateTopicRequest struct {
 	RetentionBytes     *uint64              `protobuf:"varint,4,opt,name=retention_bytes,json=retentionBytes,proto3,oneof" json:"retention_bytes,omitempty"`
 	LocalRetentionTime *durationpb.Duration `protobuf:"bytes,5,opt,name=local_retention_time,json=localRetentionTime,proto3" json:"local_retention_time,omitempty"`
 	MaxMessageBytes    *uint32              `protobuf:"varint,6,opt,name=max_message_bytes,json=maxMessageBytes,proto3,oneof" json:"max_message_bytes,omitempty"`
-	// 1, 3 or 5. Replicas are added or removed in the background. Needs cluster version 2.
+	// 1, 3 or 5. Replicas are added or removed in the background.
 	Replicas *uint32 `protobuf:"varint,7,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
 	// Cannot be combined with replicas.
 	Cleanup       *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
@@ -1826,21 +1825,20 @@ type CreateSubscriptionRequest struct {
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,17,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
 	// If set, the broker posts the messages to a URL.
 	Push *PushConfig `protobuf:"bytes,18,opt,name=push,proto3" json:"push,omitempty"`
-	// When different messages fail and none succeeds, deliver only occasional probes and use
-	// no attempts until one succeeds. It needs cluster version 6.
+	// When different messages fail and none succeeds, deliver only occasional probes and use no attempts
+	// until one succeeds.
 	CircuitBreaker bool `protobuf:"varint,20,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
-	// The time without progress after which the diagnosis is an alarm: 1 s to 7 days
-	// (default 5 min). It needs cluster version 6.
+	// The time without progress after which the diagnosis is an alarm: 1 s to 7 days (default 5 min).
 	StuckAfter *durationpb.Duration `protobuf:"bytes,21,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
-	// The name under which Pub/Sub clients find the subscription: projects/PROJECT/subscriptions/ID.
-	// It needs shared mode and cluster version 7, and releases up to 0.6.0 ignore it.
+	// The name under which Pub/Sub clients find the subscription: projects/PROJECT/subscriptions/ID. It
+	// needs shared mode.
 	PubsubName string `protobuf:"bytes,22,opt,name=pubsub_name,json=pubsubName,proto3" json:"pubsub_name,omitempty"`
 	// The Kafka share group that reads the topic through this subscription. The permissions on the group
 	// and the topic then suffice for its consumers. It needs the manage permission on the group, and
 	// otherwise the same as pubsub_name.
 	DeclaredShareGroup string `protobuf:"bytes,23,opt,name=declared_share_group,json=declaredShareGroup,proto3" json:"declared_share_group,omitempty"`
-	// How long a message may wait, for a consumer that runs only now and then: 1 s to 365 days.
-	// A younger backlog is no alarm, and an older one always is. It needs cluster version 7.
+	// How long a message may wait, for a consumer that runs only now and then: 1 s to 365 days. A
+	// younger backlog is no alarm, and an older one always is.
 	MaxBacklogWait *durationpb.Duration `protobuf:"bytes,24,opt,name=max_backlog_wait,json=maxBacklogWait,proto3" json:"max_backlog_wait,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2076,7 +2074,7 @@ type CreateSubscriptionRequest_Time struct {
 }
 
 type CreateSubscriptionRequest_EventTime struct {
-	// As in SeekRequest. It needs cluster version 4, and releases up to 0.3.0 ignore it.
+	// As in SeekRequest.
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=event_time,json=eventTime,proto3,oneof"`
 }
 
@@ -2236,8 +2234,7 @@ type GetSubscriptionResponse struct {
 	CircuitBreaker bool          `protobuf:"varint,33,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
 	// Unset if it has the default.
 	StuckAfter *durationpb.Duration `protobuf:"bytes,34,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
-	// Unset from releases before 0.6.0.
-	Diagnosis *Diagnosis `protobuf:"bytes,35,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	Diagnosis  *Diagnosis           `protobuf:"bytes,35,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	// Set while the subscription is paused.
 	Pause *Pause `protobuf:"bytes,36,opt,name=pause,proto3" json:"pause,omitempty"`
 	// Set if the subscription has a circuit breaker.
@@ -2258,17 +2255,16 @@ type GetSubscriptionResponse struct {
 	// The dead letters in dead_letter_topic. Unset if that topic is missing or does not respond
 	// within a second, or if the caller may not see it.
 	DeadLetterBacklog *DeadLetterBacklog `protobuf:"bytes,50,opt,name=dead_letter_backlog,json=deadLetterBacklog,proto3" json:"dead_letter_backlog,omitempty"`
-	// The stored messages that are not acknowledged, including those in flight. Unlike lag, it leaves out those that
-	// are acknowledged beyond the cursors. Unset while a partition is unavailable, and from releases before 0.7.0.
+	// The stored messages that are not acknowledged, including those in flight. Unlike lag, it leaves
+	// out those that are acknowledged beyond the cursors. Unset while a partition is unavailable.
 	Backlog *MessageCount `protobuf:"bytes,46,opt,name=backlog,proto3" json:"backlog,omitempty"`
-	// The number of dead letters so far. It needs cluster version 6. A restore resets it and the next two.
+	// The number of dead letters so far. A restore resets it and the next two.
 	DeadLetters *uint64 `protobuf:"varint,47,opt,name=dead_letters,json=deadLetters,proto3,oneof" json:"dead_letters,omitempty"`
-	// The number of messages that SkipMessage has discarded, which discarded leaves out. It needs cluster version 7.
-	DiscardedBySkip *uint64 `protobuf:"varint,48,opt,name=discarded_by_skip,json=discardedBySkip,proto3,oneof" json:"discarded_by_skip,omitempty"`
-	// Unset before cluster version 7.
-	Losses        *LostMessages `protobuf:"bytes,49,opt,name=losses,proto3" json:"losses,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The number of messages that SkipMessage has discarded, which discarded leaves out.
+	DiscardedBySkip *uint64       `protobuf:"varint,48,opt,name=discarded_by_skip,json=discardedBySkip,proto3,oneof" json:"discarded_by_skip,omitempty"`
+	Losses          *LostMessages `protobuf:"bytes,49,opt,name=losses,proto3" json:"losses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetSubscriptionResponse) Reset() {
@@ -2767,8 +2763,8 @@ type MemberInfo struct {
 	Leased uint64 `protobuf:"varint,5,opt,name=leased,proto3" json:"leased,omitempty"`
 	// Set if the session is alive, but the member's diagnosis says that its work has stopped.
 	StalledFor *durationpb.Duration `protobuf:"bytes,6,opt,name=stalled_for,json=stalledFor,proto3" json:"stalled_for,omitempty"`
-	// The client's address as its node sees it, its principal, and its library and version.
-	// They need cluster version 6, and are empty after a failover until the member's next pull.
+	// The client's address as its node sees it, its principal, and its library and version. They are
+	// empty after a failover until the member's next pull.
 	Address       string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
 	Principal     string `protobuf:"bytes,8,opt,name=principal,proto3" json:"principal,omitempty"`
 	ClientVersion string `protobuf:"bytes,9,opt,name=client_version,json=clientVersion,proto3" json:"client_version,omitempty"`
@@ -2911,8 +2907,8 @@ type SubscriptionPartition struct {
 	Error *status.Status `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	// The total number of deliveries ended by a nack, the ack deadline or session expiry.
 	Redeliveries uint64 `protobuf:"varint,11,opt,name=redeliveries,proto3" json:"redeliveries,omitempty"`
-	// The remaining nack delay or backoff of the message at the cursor. Unset if there is none,
-	// while a limit or a dead letter blocks delivery, and at cluster version 1.
+	// The remaining nack delay or backoff of the message at the cursor. Unset if there is none, or while
+	// a limit or a dead letter blocks delivery.
 	RedeliveryIn *durationpb.Duration `protobuf:"bytes,12,opt,name=redelivery_in,json=redeliveryIn,proto3" json:"redelivery_in,omitempty"`
 	// As in PartitionInfo. Those before the cursor can be missing while the object store is unavailable.
 	Gaps []*OffsetGap `protobuf:"bytes,14,rep,name=gaps,proto3" json:"gaps,omitempty"`
@@ -4230,11 +4226,9 @@ func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
 
 type GetClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Relay the request to this node and return its view. Release 0.1.0 ignores the
-	// field, so compare it with self in the response.
+	// Relay the request to this node and return its view.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Return only self, cluster_id, each node's id and disk, and from release 0.7.0 on cluster_version.
-	// This needs no quorum.
+	// Return only self, cluster_id, each node's id and disk, and cluster_version. This needs no quorum.
 	IdentityOnly bool `protobuf:"varint,2,opt,name=identity_only,json=identityOnly,proto3" json:"identity_only,omitempty"`
 	// If set, return only self, cluster_id and push, with the status of this subscription.
 	// Nodes use it to answer GetSubscription. It cannot be relayed.
@@ -4316,14 +4310,13 @@ type GetClusterResponse struct {
 	// 16 hexadecimal digits, fixed when the cluster is created. Empty until the
 	// node has joined. Send it in the Tapedeck-Cluster-Id header to have it checked.
 	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Determines the formats and features in use; see ClusterService. 0 until the
-	// node has joined, and from a release that supports only version 1.
+	// Determines the formats and features in use; see ClusterService. 0 until the node has joined.
 	ClusterVersion uint32 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
-	// The responding node's disk. Unset with identity_only, and from releases up to cluster version 2.
+	// The responding node's disk. Unset with identity_only.
 	DiskUsage *DiskUsage `protobuf:"bytes,7,opt,name=disk_usage,json=diskUsage,proto3" json:"disk_usage,omitempty"`
 	// True if the responding node cannot read or write the cluster's object store.
 	ObjectStoreUnusable bool `protobuf:"varint,8,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
-	// Unset with identity_only, and from releases up to cluster version 2.
+	// Unset with identity_only.
 	Push *NodePush `protobuf:"bytes,9,opt,name=push,proto3" json:"push,omitempty"`
 	// The number of groups in RecoveryService.ListLosses, as far as the responding node knows it.
 	RecoveryLosses uint32 `protobuf:"varint,10,opt,name=recovery_losses,json=recoveryLosses,proto3" json:"recovery_losses,omitempty"`
@@ -4599,7 +4592,7 @@ type NodeInfo struct {
 	// The cluster version that a release must support to open the node's data
 	// directory; 0 if unknown.
 	PreparedVersion uint32 `protobuf:"varint,10,opt,name=prepared_version,json=preparedVersion,proto3" json:"prepared_version,omitempty"`
-	// The node's --rack. Empty if it has none, and at cluster version 1.
+	// The node's --rack. Empty if it has none.
 	Rack string `protobuf:"bytes,11,opt,name=rack,proto3" json:"rack,omitempty"`
 	// True if the node has been unreachable for so long that its replicas are replaced.
 	Failed bool `protobuf:"varint,12,opt,name=failed,proto3" json:"failed,omitempty"`
@@ -4924,8 +4917,7 @@ type ReplicaInfo struct {
 	Node  string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// True for a non-voting replica.
 	Learner bool `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
-	// True if the replica's node now uses another data directory, such as an empty one. Releases up to cluster
-	// version 6 do not set it.
+	// True if the replica's node now uses another data directory, such as an empty one.
 	Lost          bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -41,7 +41,7 @@ const (
 	// Everything.
 	Permission_PERMISSION_ADMIN Permission = 5
 	// This and the following values are the operations of Kafka's ACLs. They apply only on the Kafka
-	// listener, and need cluster version 6.
+	// listener.
 	Permission_PERMISSION_KAFKA_ALL              Permission = 102
 	Permission_PERMISSION_KAFKA_READ             Permission = 103
 	Permission_PERMISSION_KAFKA_WRITE            Permission = 104
@@ -127,8 +127,8 @@ func (Permission) EnumDescriptor() ([]byte, []int) {
 // Rule gives a principal a permission.
 type Rule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or from cluster version 6 on
-	// oidc-group:NAME. In a Kafka ACL, * is every principal.
+	// NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or oidc-group:NAME. In a Kafka
+	// ACL, * is every principal.
 	Principal  string     `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	Permission Permission `protobuf:"varint,2,opt,name=permission,proto3,enum=tapedeck.v1.Permission" json:"permission,omitempty"`
 	// TOPIC, which includes its subscriptions, TOPIC/SUBSCRIPTION, or group:NAME for a Kafka

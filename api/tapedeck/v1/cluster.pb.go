@@ -568,7 +568,7 @@ type GetRebalanceResponse struct {
 	PinnedPartitions uint32 `protobuf:"varint,6,opt,name=pinned_partitions,json=pinnedPartitions,proto3" json:"pinned_partitions,omitempty"`
 	// Running, blocked, then queued moves; at most 1,000.
 	Moves []*Move `protobuf:"bytes,7,rep,name=moves,proto3" json:"moves,omitempty"`
-	// The reachable nodes, by name. Empty before cluster version 5.
+	// The reachable nodes, by name.
 	Disks         []*DiskShare `protobuf:"bytes,8,rep,name=disks,proto3" json:"disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -384,8 +384,7 @@ type SkipMessageRequest struct {
 	// Acknowledge the message without a dead letter. Required if the subscription has no
 	// dead-letter topic.
 	Discard bool `protobuf:"varint,4,opt,name=discard,proto3" json:"discard,omitempty"`
-	// Skip these messages of the partition. Leave offset unset, so that a node of an older
-	// release refuses the request. Needs cluster version 7.
+	// Skip these messages of the partition. Leave offset unset.
 	Range         *SkipRange `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -516,8 +515,8 @@ type SkipMessageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if the message was discarded.
 	DeadLetterTopic string `protobuf:"bytes,1,opt,name=dead_letter_topic,json=deadLetterTopic,proto3" json:"dead_letter_topic,omitempty"`
-	// How many messages this request has skipped. A discard also counts those that the filter
-	// excludes or compaction has removed. Release 0.6.0 leaves it 0.
+	// How many messages this request has skipped. A discard also counts those that the filter excludes
+	// or compaction has removed.
 	SkippedCount  uint64 `protobuf:"varint,2,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,8 +30,8 @@ type SetGroupOffsetsRequest struct {
 	Topic string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The next offset to read in each partition that changes. As in Kafka, it need not be in the log.
 	Offsets []*SeekOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
-	// Deletes the group's offsets for the topic instead, so offsets must be empty. The group must
-	// exist, and may have members that read other topics. Releases before 0.7.0 refuse the request.
+	// Deletes the group's offsets for the topic instead, so offsets must be empty. The group must exist,
+	// and may have members that read other topics.
 	Clear         bool `protobuf:"varint,4,opt,name=clear,proto3" json:"clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -445,14 +445,13 @@ type ConsumerGroup struct {
 	MemberCount uint32 `protobuf:"varint,6,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
 	// The sum of the partitions' lags. Unset if no offset is committed, or if a partition is unavailable.
 	Lag *uint64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
-	// The topics of GetGroupResponse.partitions, by name. Releases up to 0.3.0 do not report them.
+	// The topics of GetGroupResponse.partitions, by name.
 	Topics []string `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
-	// What the group's commits reveal. Unset from releases before 0.6.0.
+	// What the group's commits reveal.
 	Diagnosis *Diagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	// The subscriptions of a share group, as topic/name. They have its lag and its diagnosis.
 	Subscriptions []string `protobuf:"bytes,10,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// Set if the group has lost messages. Counting needs cluster version 7, and covers only the
-	// partitions with a committed offset.
+	// Set if the group has lost messages. Counting covers only the partitions with a committed offset.
 	Losses        *LostMessages `protobuf:"bytes,40,opt,name=losses,proto3" json:"losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -955,8 +955,8 @@ type PullRequest struct {
 	// With raw_batches, the client also reads batches with compression 3, which hold a Kafka
 	// producer's batch. Otherwise the node converts them.
 	KafkaBatches bool `protobuf:"varint,12,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
-	// Keeps a slow partition, or with key ordering a slow key, from filling the consumer's buffer.
-	// It has no effect in other shared subscriptions, or before cluster version 5.
+	// Keeps a slow partition, or with key ordering a slow key, from filling the consumer's buffer. It
+	// has no effect in other shared subscriptions.
 	FlowControl   *FlowControl `protobuf:"bytes,13,opt,name=flow_control,json=flowControl,proto3" json:"flow_control,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1083,10 +1083,10 @@ func (x *PullRequest) GetFlowControl() *FlowControl {
 	return nil
 }
 
-// FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it
-// can handle at once. A partition's further unacknowledged messages must fit into the other half.
-// With key ordering and a concurrency above 1, nodes from release 0.7.0 on give each key at most
-// buffer / concurrency unacknowledged messages.
+// FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it can
+// handle at once. A partition's further unacknowledged messages must fit into the other half. With key
+// ordering and a concurrency above 1, nodes give each key at most buffer / concurrency unacknowledged
+// messages.
 type FlowControl struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of messages that the buffer holds.
@@ -1161,8 +1161,8 @@ type PullResponse struct {
 	More *bool `protobuf:"varint,8,opt,name=more,proto3,oneof" json:"more,omitempty"`
 	// A pull with ahead was not served. Repeat its sequence without ahead.
 	Declined *bool `protobuf:"varint,9,opt,name=declined,proto3,oneof" json:"declined,omitempty"`
-	// What this response continues, in ordered mode and from cluster version 6 on. There is one
-	// for each partition with messages, and there can be some for others.
+	// What this response continues, in ordered mode. There is one for each partition with messages, and
+	// there can be some for others.
 	Continuations []*Continuation `protobuf:"bytes,10,rep,name=continuations,proto3" json:"continuations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1794,8 +1794,8 @@ type AckOffsets struct {
 	Offsets   []uint64               `protobuf:"varint,2,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	// Optional: the delivery ID of each offset. In a key-ordered subscription, a message is then
 	// acknowledged only while that delivery's lease lasts, so that a late ack cannot cut a key's
-	// redelivery short. If one has ended, the partition's result is LEASE_ENDED, and the other
-	// offsets still count. It has no effect in other modes, or before cluster version 5.
+	// redelivery short. If one has ended, the partition's result is LEASE_ENDED, and the other offsets
+	// still count. It has no effect in other modes.
 	Deliveries    []uint64 `protobuf:"varint,3,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2034,15 +2034,15 @@ type NackRequest struct {
 	// it for retries. A process that reuses a member name should start at a random or
 	// time-based value. If 0, every nack counts as a failed attempt.
 	NackSequence uint64 `protobuf:"varint,6,opt,name=nack_sequence,json=nackSequence,proto3" json:"nack_sequence,omitempty"`
-	// Why processing failed. A dead letter carries the text of its last attempt, shortened
-	// to 1,024 bytes. The text is dropped before cluster version 3.
+	// Why processing failed. A dead letter carries the text of its last attempt, shortened to 1,024
+	// bytes.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	// Dead-letters the messages at once, whatever attempts they have left. Fails with
-	// FAILED_PRECONDITION without a dead-letter topic or before cluster version 3.
+	// FAILED_PRECONDITION without a dead-letter topic.
 	Reject bool `protobuf:"varint,8,opt,name=reject,proto3" json:"reject,omitempty"`
-	// In shared mode, says that no handler has seen the messages. They are redelivered at once
-	// and use no attempt. Set it only if the member's assignment has accepts_unstarted, because
-	// it has no effect in ordered mode or at older nodes.
+	// In shared mode, says that no handler has seen the messages. They are redelivered at once and use
+	// no attempt. Set it only if the member's assignment has accepts_unstarted, because it has no effect
+	// in ordered mode.
 	Unstarted     bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2185,9 +2185,8 @@ type ExtendLeaseRequest struct {
 	Offsets      []*DeliveredOffsets    `protobuf:"bytes,4,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// The new deadline, relative to now (default: the subscription's ack deadline).
 	Extension *durationpb.Duration `protobuf:"bytes,5,opt,name=extension,proto3" json:"extension,omitempty"`
-	// Set by a member that takes part in handovers, in each of its heartbeats. From cluster
-	// version 5 on, the response then has an assignment, and the request fails with FENCED only
-	// if the session has ended.
+	// Set by a member that takes part in handovers, in each of its heartbeats. The response then has an
+	// assignment, and the request fails with FENCED only if the session has ended.
 	Report        *MemberReport `protobuf:"bytes,6,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2274,10 +2273,10 @@ type MemberReport struct {
 	StalePartitions []uint32 `protobuf:"varint,2,rep,packed,name=stale_partitions,json=stalePartitions,proto3" json:"stale_partitions,omitempty"`
 	// The handovers for which no handler runs and all acks have been answered.
 	Released []uint64 `protobuf:"varint,3,rep,packed,name=released,proto3" json:"released,omitempty"`
-	// Set in every report of a member that starts no more messages and waits for its running
-	// handlers before it leaves. It has no effect before cluster version 6.
+	// Set in every report of a member that starts no more messages and waits for its running handlers
+	// before it leaves.
 	Drain *MemberDrain `protobuf:"bytes,4,opt,name=drain,proto3" json:"drain,omitempty"`
-	// Lets the diagnosis name a message that hangs. It has no effect before cluster version 7.
+	// Lets the diagnosis name a message that hangs.
 	Handlers      *RunningHandlers `protobuf:"bytes,5,opt,name=handlers,proto3" json:"handlers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2487,7 +2486,7 @@ func (x *MemberDrain) GetUnstarted() []*DeliveredOffsets {
 
 type ExtendLeaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set if the request had a report, from cluster version 5 on.
+	// Set if the request had a report.
 	Assignment    *Assignment `protobuf:"bytes,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2545,10 +2544,9 @@ type Assignment struct {
 	ValidFor *durationpb.Duration `protobuf:"bytes,4,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
 	// Messages that an operator has recently skipped. Cancel their handlers.
 	Skipped []*DeliveredOffsets `protobuf:"bytes,5,rep,name=skipped,proto3" json:"skipped,omitempty"`
-	// The subscription is paused. Start no handler until an assignment no longer says so. It is
-	// never set before cluster version 7.
+	// The subscription is paused. Start no handler until an assignment no longer says so.
 	Paused bool `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
-	// A nack may set unstarted. This is set in shared mode, from cluster version 7 on.
+	// A nack may set unstarted. This is set in shared mode.
 	AcceptsUnstarted bool `protobuf:"varint,7,opt,name=accepts_unstarted,json=acceptsUnstarted,proto3" json:"accepts_unstarted,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -3120,11 +3118,10 @@ type OpenProducerRequest struct {
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The partitions to fence (default: all).
 	Partitions []uint32 `protobuf:"varint,4,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Ask for a new ID that takes no name in the cluster. Nodes before 0.7.0 and clusters before version 3 open
-	// the name instead, so set a random one if you may reach them. It cannot be combined with fence.
+	// Ask for a new ID that takes no name in the cluster. It cannot be combined with fence.
 	Anonymous bool `protobuf:"varint,5,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
-	// Ask for a range of epochs, up to last_epoch. A producer that needs a new epoch then takes the next one, and does
-	// not open the name again, which would replace a producer that has opened it since. It needs cluster version 7.
+	// Ask for a range of epochs, up to last_epoch. A producer that needs a new epoch then takes the next
+	// one, and does not open the name again, which would replace a producer that has opened it since.
 	ReserveEpochs bool `protobuf:"varint,6,opt,name=reserve_epochs,json=reserveEpochs,proto3" json:"reserve_epochs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -143,8 +143,8 @@ func (PushState) EnumDescriptor() ([]byte, []int) {
 	return file_tapedeck_v1_push_proto_rawDescGZIP(), []int{1}
 }
 
-// PushConfig makes the broker POST a subscription's messages to a URL (docs/guides/push.md).
-// It needs shared mode and cluster version 3. In an update, unset fields keep their values.
+// PushConfig makes the broker POST a subscription's messages to a URL (docs/guides/push.md). It needs
+// shared mode. In an update, unset fields keep their values.
 type PushConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An http:// or https:// URL that the nodes' --push-allow permits. In an update, the empty
@@ -343,7 +343,7 @@ type PushSettings struct {
 	// For a comparison with a known secret: the SHA-256 of the subscription's ID in decimal, a space and the
 	// signing secret. Empty without a secret, after a restore, and unless the caller may manage the subscription.
 	SigningSecretDigest []byte `protobuf:"bytes,6,opt,name=signing_secret_digest,json=signingSecretDigest,proto3" json:"signing_secret_digest,omitempty"`
-	// The settings come from a backup, so nothing is posted until the URL is set again. Unset before release 0.6.0.
+	// The settings come from a backup, so nothing is posted until the URL is set again.
 	Restored      *bool `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

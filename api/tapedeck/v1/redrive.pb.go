@@ -40,8 +40,8 @@ type RedriveRequest struct {
 	ToTopic string `protobuf:"bytes,6,opt,name=to_topic,json=toTopic,proto3" json:"to_topic,omitempty"`
 	// Deliver each message only to the subscription in which it failed. Fetch still returns it.
 	OnlyFailedSubscription bool `protobuf:"varint,7,opt,name=only_failed_subscription,json=onlyFailedSubscription,proto3" json:"only_failed_subscription,omitempty"`
-	// Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the
-	// next call skips them again. Releases before 0.7.0 ignore both fields.
+	// Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the next
+	// call skips them again.
 	KeepSkipped bool `protobuf:"varint,8,opt,name=keep_skipped,json=keepSkipped,proto3" json:"keep_skipped,omitempty"`
 	// Start at this offset: 0, or the previous response's next_offset.
 	StartOffset   uint64 `protobuf:"varint,9,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
@@ -153,7 +153,7 @@ type RedriveResponse struct {
 	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The republished messages by topic, or by TOPIC/SUBSCRIPTION with only_failed_subscription.
 	Targets map[string]uint32 `protobuf:"bytes,5,rep,name=targets,proto3" json:"targets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Where to continue while remaining is not 0. Releases before 0.7.0 leave it 0.
+	// Where to continue while remaining is not 0.
 	NextOffset    uint64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -471,8 +471,7 @@ type DeadLetterBacklog struct {
 	// waiting and lost are upper bounds: the topic is compacted, a subscription of it
 	// may have handled letters, or, in GetSubscription, other subscriptions share the topic.
 	AtMost bool `protobuf:"varint,2,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
-	// Reaches 1 when retention, by time or size, deletes the oldest waiting letter. This and the
-	// losses need cluster version 7.
+	// Reaches 1 when retention, by time or size, deletes the oldest waiting letter.
 	RetentionUsed float64 `protobuf:"fixed64,3,opt,name=retention_used,json=retentionUsed,proto3" json:"retention_used,omitempty"`
 	// The letters that retention has deleted while they waited.
 	Lost         uint64                 `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`

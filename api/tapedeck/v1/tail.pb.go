@@ -235,8 +235,7 @@ type TailCursor struct {
 	Positions []*TailPosition `protobuf:"bytes,2,rep,name=positions,proto3" json:"positions,omitempty"`
 	// If set, reading starts this many messages before the positions. See TailResponse.last.
 	Last uint32 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
-	// If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID. Nodes
-	// before release 0.6.0 ignore it.
+	// If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID.
 	ClusterId     uint64 `protobuf:"fixed64,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -427,10 +426,8 @@ type TailResponse struct {
 	// messages that the filter excludes, and the gaps of a compacted topic.
 	Positions []*TailPosition `protobuf:"bytes,4,rep,name=positions,proto3" json:"positions,omitempty"`
 	// Set while a partition cannot be read. The node retries it, and goes on with the others.
-	Warning *status.Status `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
-	// Nodes set it from release 0.6.0 on. Check it in each stream that uses last, report_caught_up
-	// or stop_at_end, because an older node ignores those fields.
-	SupportsEnd bool `protobuf:"varint,6,opt,name=supports_end,json=supportsEnd,proto3" json:"supports_end,omitempty"`
+	Warning     *status.Status `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	SupportsEnd bool           `protobuf:"varint,6,opt,name=supports_end,json=supportsEnd,proto3" json:"supports_end,omitempty"`
 	// The request's last, while the node searches for those messages. In the first response in
 	// which it is 0, the positions move back to them.
 	Last uint32 `protobuf:"varint,7,opt,name=last,proto3" json:"last,omitempty"`
@@ -439,7 +436,7 @@ type TailResponse struct {
 	// Set once this and earlier responses cover every message before the ends. That includes all
 	// messages that were published before the stream began which found the ends. It then stays set.
 	CaughtUp bool `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	// The cluster's ID, for TailCursor. Nodes set it from release 0.6.0 on.
+	// The cluster's ID, for TailCursor.
 	ClusterId     uint64 `protobuf:"fixed64,10,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

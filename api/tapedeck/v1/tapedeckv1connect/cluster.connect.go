@@ -86,7 +86,6 @@ type ClusterServiceClient interface {
 	// The call responds at once. Repeat it until done is set; later calls return the same report.
 	RestoreCluster(context.Context, *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error)
 	// GetRebalance lists the moves that the cluster is making or plans to make. It changes nothing.
-	// Like UpdateRebalance, it needs cluster version 2.
 	GetRebalance(context.Context, *v1.GetRebalanceRequest) (*v1.GetRebalanceResponse, error)
 	// UpdateRebalance controls automatic moves.
 	UpdateRebalance(context.Context, *v1.UpdateRebalanceRequest) (*v1.UpdateRebalanceResponse, error)
@@ -112,7 +111,6 @@ type ClusterServiceHandler interface {
 	// The call responds at once. Repeat it until done is set; later calls return the same report.
 	RestoreCluster(context.Context, *v1.RestoreClusterRequest) (*v1.RestoreClusterResponse, error)
 	// GetRebalance lists the moves that the cluster is making or plans to make. It changes nothing.
-	// Like UpdateRebalance, it needs cluster version 2.
 	GetRebalance(context.Context, *v1.GetRebalanceRequest) (*v1.GetRebalanceResponse, error)
 	// UpdateRebalance controls automatic moves.
 	UpdateRebalance(context.Context, *v1.UpdateRebalanceRequest) (*v1.UpdateRebalanceResponse, error)

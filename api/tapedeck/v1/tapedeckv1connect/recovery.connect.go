@@ -204,8 +204,8 @@ var (
 
 // AccessRecoveryServiceClient is a client for the tapedeck.v1.AccessRecoveryService service.
 type AccessRecoveryServiceClient interface {
-	// ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
-	// suspension only the admin token file is accepted. It has no effect at other times.
+	// ConfirmAccess makes the tokens and rules work again as they are now. During a suspension only the
+	// admin token file is accepted. It has no effect at other times.
 	ConfirmAccess(context.Context, *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error)
 }
 
@@ -218,8 +218,8 @@ func NewAccessRecoveryServiceClient(client *connect.Client) AccessRecoveryServic
 // AccessRecoveryServiceHandler is an implementation of the tapedeck.v1.AccessRecoveryService
 // service.
 type AccessRecoveryServiceHandler interface {
-	// ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
-	// suspension only the admin token file is accepted. It has no effect at other times.
+	// ConfirmAccess makes the tokens and rules work again as they are now. During a suspension only the
+	// admin token file is accepted. It has no effect at other times.
 	ConfirmAccess(context.Context, *v1.ConfirmAccessRequest) (*v1.ConfirmAccessResponse, error)
 }
 

@@ -52,8 +52,8 @@ export type CreateTopicRequest = Message<"tapedeck.v1.CreateTopicRequest"> & {
   replicas: number;
 
   /**
-   * Default: 7 days. More than 30 days needs cluster version 2. A value of
-   * 9223372037s or more means forever, and is reported as 9223372036.854775807s.
+   * Default: 7 days. A value of 9223372037s or more means forever, and is reported as
+   * 9223372036.854775807s.
    *
    * @generated from field: google.protobuf.Duration retention_time = 4;
    */
@@ -103,8 +103,7 @@ export const CreateTopicRequestSchema: GenMessage<CreateTopicRequest> = /*@__PUR
   messageDesc(file_tapedeck_v1_admin, 0);
 
 /**
- * Cleanup holds a topic's compaction settings, which need cluster version 3. An update
- * changes only the fields that are set.
+ * Cleanup holds a topic's compaction settings. An update changes only the fields that are set.
  *
  * @generated from message tapedeck.v1.Cleanup
  */
@@ -408,9 +407,9 @@ export type PartitionInfo = Message<"tapedeck.v1.PartitionInfo"> & {
   tiering?: PartitionTiering | undefined;
 
   /**
-   * The first retained offset appended at or after the request's time, or the high watermark if
-   * there is none. Absent without a time, if the lookup failed, and from release 0.1.0.
-   * For the request's event_time, see SeekRequest; releases up to 0.3.0 do not report that.
+   * The first retained offset appended at or after the request's time, or the high watermark if there
+   * is none. Absent without a time, or if the lookup failed. For the request's event_time, see
+   * SeekRequest.
    *
    * @generated from field: optional uint64 offset_at_time = 11;
    */
@@ -665,7 +664,7 @@ export type Durability = Message<"tapedeck.v1.Durability"> & {
 
   /**
    * The number of further nodes that can fail now without stopping a partition. Replicas that are
-   * down, behind or low on disk space do not count. Absent in responses from older releases.
+   * down, behind or low on disk space do not count.
    *
    * @generated from field: optional uint32 losses_tolerated_now = 7;
    */
@@ -853,7 +852,7 @@ export type UpdateTopicRequest = Message<"tapedeck.v1.UpdateTopicRequest"> & {
   maxMessageBytes?: number | undefined;
 
   /**
-   * 1, 3 or 5. Replicas are added or removed in the background. Needs cluster version 2.
+   * 1, 3 or 5. Replicas are added or removed in the background.
    *
    * @generated from field: optional uint32 replicas = 7;
    */
@@ -979,7 +978,7 @@ export type CreateSubscriptionRequest = Message<"tapedeck.v1.CreateSubscriptionR
     case: "time";
   } | {
     /**
-     * As in SeekRequest. It needs cluster version 4, and releases up to 0.3.0 ignore it.
+     * As in SeekRequest.
      *
      * @generated from field: google.protobuf.Timestamp event_time = 19;
      */
@@ -1078,24 +1077,23 @@ export type CreateSubscriptionRequest = Message<"tapedeck.v1.CreateSubscriptionR
   push?: PushConfig | undefined;
 
   /**
-   * When different messages fail and none succeeds, deliver only occasional probes and use
-   * no attempts until one succeeds. It needs cluster version 6.
+   * When different messages fail and none succeeds, deliver only occasional probes and use no attempts
+   * until one succeeds.
    *
    * @generated from field: bool circuit_breaker = 20;
    */
   circuitBreaker: boolean;
 
   /**
-   * The time without progress after which the diagnosis is an alarm: 1 s to 7 days
-   * (default 5 min). It needs cluster version 6.
+   * The time without progress after which the diagnosis is an alarm: 1 s to 7 days (default 5 min).
    *
    * @generated from field: google.protobuf.Duration stuck_after = 21;
    */
   stuckAfter?: Duration | undefined;
 
   /**
-   * The name under which Pub/Sub clients find the subscription: projects/PROJECT/subscriptions/ID.
-   * It needs shared mode and cluster version 7, and releases up to 0.6.0 ignore it.
+   * The name under which Pub/Sub clients find the subscription: projects/PROJECT/subscriptions/ID. It
+   * needs shared mode.
    *
    * @generated from field: string pubsub_name = 22;
    */
@@ -1111,8 +1109,8 @@ export type CreateSubscriptionRequest = Message<"tapedeck.v1.CreateSubscriptionR
   declaredShareGroup: string;
 
   /**
-   * How long a message may wait, for a consumer that runs only now and then: 1 s to 365 days.
-   * A younger backlog is no alarm, and an older one always is. It needs cluster version 7.
+   * How long a message may wait, for a consumer that runs only now and then: 1 s to 365 days. A
+   * younger backlog is no alarm, and an older one always is.
    *
    * @generated from field: google.protobuf.Duration max_backlog_wait = 24;
    */
@@ -1373,8 +1371,6 @@ export type GetSubscriptionResponse = Message<"tapedeck.v1.GetSubscriptionRespon
   stuckAfter?: Duration | undefined;
 
   /**
-   * Unset from releases before 0.6.0.
-   *
    * @generated from field: tapedeck.v1.Diagnosis diagnosis = 35;
    */
   diagnosis?: Diagnosis | undefined;
@@ -1455,30 +1451,28 @@ export type GetSubscriptionResponse = Message<"tapedeck.v1.GetSubscriptionRespon
   deadLetterBacklog?: DeadLetterBacklog | undefined;
 
   /**
-   * The stored messages that are not acknowledged, including those in flight. Unlike lag, it leaves out those that
-   * are acknowledged beyond the cursors. Unset while a partition is unavailable, and from releases before 0.7.0.
+   * The stored messages that are not acknowledged, including those in flight. Unlike lag, it leaves
+   * out those that are acknowledged beyond the cursors. Unset while a partition is unavailable.
    *
    * @generated from field: tapedeck.v1.MessageCount backlog = 46;
    */
   backlog?: MessageCount | undefined;
 
   /**
-   * The number of dead letters so far. It needs cluster version 6. A restore resets it and the next two.
+   * The number of dead letters so far. A restore resets it and the next two.
    *
    * @generated from field: optional uint64 dead_letters = 47;
    */
   deadLetters?: bigint | undefined;
 
   /**
-   * The number of messages that SkipMessage has discarded, which discarded leaves out. It needs cluster version 7.
+   * The number of messages that SkipMessage has discarded, which discarded leaves out.
    *
    * @generated from field: optional uint64 discarded_by_skip = 48;
    */
   discardedBySkip?: bigint | undefined;
 
   /**
-   * Unset before cluster version 7.
-   *
    * @generated from field: tapedeck.v1.LostMessages losses = 49;
    */
   losses?: LostMessages | undefined;
@@ -1559,8 +1553,8 @@ export type MemberInfo = Message<"tapedeck.v1.MemberInfo"> & {
   stalledFor?: Duration | undefined;
 
   /**
-   * The client's address as its node sees it, its principal, and its library and version.
-   * They need cluster version 6, and are empty after a failover until the member's next pull.
+   * The client's address as its node sees it, its principal, and its library and version. They are
+   * empty after a failover until the member's next pull.
    *
    * @generated from field: string address = 7;
    */
@@ -1678,8 +1672,8 @@ export type SubscriptionPartition = Message<"tapedeck.v1.SubscriptionPartition">
   redeliveries: bigint;
 
   /**
-   * The remaining nack delay or backoff of the message at the cursor. Unset if there is none,
-   * while a limit or a dead letter blocks delivery, and at cluster version 1.
+   * The remaining nack delay or backoff of the message at the cursor. Unset if there is none, or while
+   * a limit or a dead letter blocks delivery.
    *
    * @generated from field: google.protobuf.Duration redelivery_in = 12;
    */
@@ -2327,16 +2321,14 @@ export const DeleteSnapshotResponseSchema: GenMessage<DeleteSnapshotResponse> = 
  */
 export type GetClusterRequest = Message<"tapedeck.v1.GetClusterRequest"> & {
   /**
-   * Relay the request to this node and return its view. Release 0.1.0 ignores the
-   * field, so compare it with self in the response.
+   * Relay the request to this node and return its view.
    *
    * @generated from field: string node = 1;
    */
   node: string;
 
   /**
-   * Return only self, cluster_id, each node's id and disk, and from release 0.7.0 on cluster_version.
-   * This needs no quorum.
+   * Return only self, cluster_id, each node's id and disk, and cluster_version. This needs no quorum.
    *
    * @generated from field: bool identity_only = 2;
    */
@@ -2405,15 +2397,14 @@ export type GetClusterResponse = Message<"tapedeck.v1.GetClusterResponse"> & {
   clusterId: string;
 
   /**
-   * Determines the formats and features in use; see ClusterService. 0 until the
-   * node has joined, and from a release that supports only version 1.
+   * Determines the formats and features in use; see ClusterService. 0 until the node has joined.
    *
    * @generated from field: uint32 cluster_version = 6;
    */
   clusterVersion: number;
 
   /**
-   * The responding node's disk. Unset with identity_only, and from releases up to cluster version 2.
+   * The responding node's disk. Unset with identity_only.
    *
    * @generated from field: tapedeck.v1.DiskUsage disk_usage = 7;
    */
@@ -2427,7 +2418,7 @@ export type GetClusterResponse = Message<"tapedeck.v1.GetClusterResponse"> & {
   objectStoreUnusable: boolean;
 
   /**
-   * Unset with identity_only, and from releases up to cluster version 2.
+   * Unset with identity_only.
    *
    * @generated from field: tapedeck.v1.NodePush push = 9;
    */
@@ -2604,7 +2595,7 @@ export type NodeInfo = Message<"tapedeck.v1.NodeInfo"> & {
   preparedVersion: number;
 
   /**
-   * The node's --rack. Empty if it has none, and at cluster version 1.
+   * The node's --rack. Empty if it has none.
    *
    * @generated from field: string rack = 11;
    */
@@ -2782,8 +2773,7 @@ export type ReplicaInfo = Message<"tapedeck.v1.ReplicaInfo"> & {
   learner: boolean;
 
   /**
-   * True if the replica's node now uses another data directory, such as an empty one. Releases up to cluster
-   * version 6 do not set it.
+   * True if the replica's node now uses another data directory, such as an empty one.
    *
    * @generated from field: bool lost = 4;
    */

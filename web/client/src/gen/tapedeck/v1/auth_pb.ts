@@ -23,8 +23,8 @@ export const file_tapedeck_v1_auth: GenFile = /*@__PURE__*/
  */
 export type Rule = Message<"tapedeck.v1.Rule"> & {
   /**
-   * NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or from cluster version 6 on
-   * oidc-group:NAME. In a Kafka ACL, * is every principal.
+   * NAME for tokens, cert:NAME for client certificates, oidc:SUBJECT, or oidc-group:NAME. In a Kafka
+   * ACL, * is every principal.
    *
    * @generated from field: string principal = 1;
    */
@@ -574,7 +574,7 @@ export enum Permission {
 
   /**
    * This and the following values are the operations of Kafka's ACLs. They apply only on the Kafka
-   * listener, and need cluster version 6.
+   * listener.
    *
    * @generated from enum value: PERMISSION_KAFKA_ALL = 102;
    */
@@ -638,8 +638,8 @@ export const PermissionSchema: GenEnum<Permission> = /*@__PURE__*/
   enumDesc(file_tapedeck_v1_auth, 0);
 
 /**
- * AuthService manages the access policy. All methods except WhoAmI need the admin permission.
- * Changes need cluster version 2. Only nodes with authentication enforce the policy.
+ * AuthService manages the access policy. All methods except WhoAmI need the admin permission. Only
+ * nodes with authentication enforce the policy.
  *
  * @generated from service tapedeck.v1.AuthService
  */

@@ -317,7 +317,7 @@ export type GetRebalanceResponse = Message<"tapedeck.v1.GetRebalanceResponse"> &
   moves: Move[];
 
   /**
-   * The reachable nodes, by name. Empty before cluster version 5.
+   * The reachable nodes, by name.
    *
    * @generated from field: repeated tapedeck.v1.DiskShare disks = 8;
    */
@@ -560,7 +560,6 @@ export const ClusterService: GenService<{
   },
   /**
    * GetRebalance lists the moves that the cluster is making or plans to make. It changes nothing.
-   * Like UpdateRebalance, it needs cluster version 2.
    *
    * @generated from rpc tapedeck.v1.ClusterService.GetRebalance
    */

@@ -123,8 +123,7 @@ export type SkipMessageRequest = Message<"tapedeck.v1.SkipMessageRequest"> & {
   discard: boolean;
 
   /**
-   * Skip these messages of the partition. Leave offset unset, so that a node of an older
-   * release refuses the request. Needs cluster version 7.
+   * Skip these messages of the partition. Leave offset unset.
    *
    * @generated from field: tapedeck.v1.SkipRange range = 5;
    */
@@ -179,8 +178,8 @@ export type SkipMessageResponse = Message<"tapedeck.v1.SkipMessageResponse"> & {
   deadLetterTopic: string;
 
   /**
-   * How many messages this request has skipped. A discard also counts those that the filter
-   * excludes or compaction has removed. Release 0.6.0 leaves it 0.
+   * How many messages this request has skipped. A discard also counts those that the filter excludes
+   * or compaction has removed.
    *
    * @generated from field: uint64 skipped_count = 2;
    */
@@ -671,8 +670,7 @@ export const BreakerStateSchema: GenEnum<BreakerState> = /*@__PURE__*/
   enumDesc(file_tapedeck_v1_delivery, 1);
 
 /**
- * DeliveryService controls the delivery of a subscription. Its methods need the manage
- * permission and cluster version 6.
+ * DeliveryService controls the delivery of a subscription. Its methods need the manage permission.
  *
  * @generated from service tapedeck.v1.DeliveryService
  */

@@ -40,8 +40,8 @@ export type SetGroupOffsetsRequest = Message<"tapedeck.v1.SetGroupOffsetsRequest
   offsets: SeekOffset[];
 
   /**
-   * Deletes the group's offsets for the topic instead, so offsets must be empty. The group must
-   * exist, and may have members that read other topics. Releases before 0.7.0 refuse the request.
+   * Deletes the group's offsets for the topic instead, so offsets must be empty. The group must exist,
+   * and may have members that read other topics.
    *
    * @generated from field: bool clear = 4;
    */
@@ -249,14 +249,14 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
   lag?: bigint | undefined;
 
   /**
-   * The topics of GetGroupResponse.partitions, by name. Releases up to 0.3.0 do not report them.
+   * The topics of GetGroupResponse.partitions, by name.
    *
    * @generated from field: repeated string topics = 8;
    */
   topics: string[];
 
   /**
-   * What the group's commits reveal. Unset from releases before 0.6.0.
+   * What the group's commits reveal.
    *
    * @generated from field: tapedeck.v1.Diagnosis diagnosis = 9;
    */
@@ -270,8 +270,7 @@ export type ConsumerGroup = Message<"tapedeck.v1.ConsumerGroup"> & {
   subscriptions: string[];
 
   /**
-   * Set if the group has lost messages. Counting needs cluster version 7, and covers only the
-   * partitions with a committed offset.
+   * Set if the group has lost messages. Counting covers only the partitions with a committed offset.
    *
    * @generated from field: tapedeck.v1.LostMessages losses = 40;
    */
@@ -431,7 +430,7 @@ export const GroupService: GenService<{
   serviceDesc(file_tapedeck_v1_group, 0);
 
 /**
- * GroupOffsetService changes the offsets of Kafka consumer groups. Releases up to 0.3.0 lack it.
+ * GroupOffsetService changes the offsets of Kafka consumer groups.
  *
  * @generated from service tapedeck.v1.GroupOffsetService
  */

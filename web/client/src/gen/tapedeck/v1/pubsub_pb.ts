@@ -611,8 +611,8 @@ export type PullRequest = Message$1<"tapedeck.v1.PullRequest"> & {
   kafkaBatches: boolean;
 
   /**
-   * Keeps a slow partition, or with key ordering a slow key, from filling the consumer's buffer.
-   * It has no effect in other shared subscriptions, or before cluster version 5.
+   * Keeps a slow partition, or with key ordering a slow key, from filling the consumer's buffer. It
+   * has no effect in other shared subscriptions.
    *
    * @generated from field: tapedeck.v1.FlowControl flow_control = 13;
    */
@@ -627,10 +627,10 @@ export const PullRequestSchema: GenMessage<PullRequest> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_pubsub, 11);
 
 /**
- * FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it
- * can handle at once. A partition's further unacknowledged messages must fit into the other half.
- * With key ordering and a concurrency above 1, nodes from release 0.7.0 on give each key at most
- * buffer / concurrency unacknowledged messages.
+ * FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it can
+ * handle at once. A partition's further unacknowledged messages must fit into the other half. With key
+ * ordering and a concurrency above 1, nodes give each key at most buffer / concurrency unacknowledged
+ * messages.
  *
  * @generated from message tapedeck.v1.FlowControl
  */
@@ -723,8 +723,8 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
   declined?: boolean | undefined;
 
   /**
-   * What this response continues, in ordered mode and from cluster version 6 on. There is one
-   * for each partition with messages, and there can be some for others.
+   * What this response continues, in ordered mode. There is one for each partition with messages, and
+   * there can be some for others.
    *
    * @generated from field: repeated tapedeck.v1.Continuation continuations = 10;
    */
@@ -1044,8 +1044,8 @@ export type AckOffsets = Message$1<"tapedeck.v1.AckOffsets"> & {
   /**
    * Optional: the delivery ID of each offset. In a key-ordered subscription, a message is then
    * acknowledged only while that delivery's lease lasts, so that a late ack cannot cut a key's
-   * redelivery short. If one has ended, the partition's result is LEASE_ENDED, and the other
-   * offsets still count. It has no effect in other modes, or before cluster version 5.
+   * redelivery short. If one has ended, the partition's result is LEASE_ENDED, and the other offsets
+   * still count. It has no effect in other modes.
    *
    * @generated from field: repeated uint64 deliveries = 3;
    */
@@ -1182,8 +1182,8 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
   nackSequence: bigint;
 
   /**
-   * Why processing failed. A dead letter carries the text of its last attempt, shortened
-   * to 1,024 bytes. The text is dropped before cluster version 3.
+   * Why processing failed. A dead letter carries the text of its last attempt, shortened to 1,024
+   * bytes.
    *
    * @generated from field: string error = 7;
    */
@@ -1191,16 +1191,16 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
 
   /**
    * Dead-letters the messages at once, whatever attempts they have left. Fails with
-   * FAILED_PRECONDITION without a dead-letter topic or before cluster version 3.
+   * FAILED_PRECONDITION without a dead-letter topic.
    *
    * @generated from field: bool reject = 8;
    */
   reject: boolean;
 
   /**
-   * In shared mode, says that no handler has seen the messages. They are redelivered at once
-   * and use no attempt. Set it only if the member's assignment has accepts_unstarted, because
-   * it has no effect in ordered mode or at older nodes.
+   * In shared mode, says that no handler has seen the messages. They are redelivered at once and use
+   * no attempt. Set it only if the member's assignment has accepts_unstarted, because it has no effect
+   * in ordered mode.
    *
    * @generated from field: bool unstarted = 9;
    */
@@ -1259,9 +1259,8 @@ export type ExtendLeaseRequest = Message$1<"tapedeck.v1.ExtendLeaseRequest"> & {
   extension?: Duration | undefined;
 
   /**
-   * Set by a member that takes part in handovers, in each of its heartbeats. From cluster
-   * version 5 on, the response then has an assignment, and the request fails with FENCED only
-   * if the session has ended.
+   * Set by a member that takes part in handovers, in each of its heartbeats. The response then has an
+   * assignment, and the request fails with FENCED only if the session has ended.
    *
    * @generated from field: tapedeck.v1.MemberReport report = 6;
    */
@@ -1303,15 +1302,15 @@ export type MemberReport = Message$1<"tapedeck.v1.MemberReport"> & {
   released: bigint[];
 
   /**
-   * Set in every report of a member that starts no more messages and waits for its running
-   * handlers before it leaves. It has no effect before cluster version 6.
+   * Set in every report of a member that starts no more messages and waits for its running handlers
+   * before it leaves.
    *
    * @generated from field: tapedeck.v1.MemberDrain drain = 4;
    */
   drain?: MemberDrain | undefined;
 
   /**
-   * Lets the diagnosis name a message that hangs. It has no effect before cluster version 7.
+   * Lets the diagnosis name a message that hangs.
    *
    * @generated from field: tapedeck.v1.RunningHandlers handlers = 5;
    */
@@ -1405,7 +1404,7 @@ export const MemberDrainSchema: GenMessage<MemberDrain> = /*@__PURE__*/
  */
 export type ExtendLeaseResponse = Message$1<"tapedeck.v1.ExtendLeaseResponse"> & {
   /**
-   * Set if the request had a report, from cluster version 5 on.
+   * Set if the request had a report.
    *
    * @generated from field: tapedeck.v1.Assignment assignment = 1;
    */
@@ -1462,15 +1461,14 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
   skipped: DeliveredOffsets[];
 
   /**
-   * The subscription is paused. Start no handler until an assignment no longer says so. It is
-   * never set before cluster version 7.
+   * The subscription is paused. Start no handler until an assignment no longer says so.
    *
    * @generated from field: bool paused = 6;
    */
   paused: boolean;
 
   /**
-   * A nack may set unstarted. This is set in shared mode, from cluster version 7 on.
+   * A nack may set unstarted. This is set in shared mode.
    *
    * @generated from field: bool accepts_unstarted = 7;
    */
@@ -1728,16 +1726,15 @@ export type OpenProducerRequest = Message$1<"tapedeck.v1.OpenProducerRequest"> &
   partitions: number[];
 
   /**
-   * Ask for a new ID that takes no name in the cluster. Nodes before 0.7.0 and clusters before version 3 open
-   * the name instead, so set a random one if you may reach them. It cannot be combined with fence.
+   * Ask for a new ID that takes no name in the cluster. It cannot be combined with fence.
    *
    * @generated from field: bool anonymous = 5;
    */
   anonymous: boolean;
 
   /**
-   * Ask for a range of epochs, up to last_epoch. A producer that needs a new epoch then takes the next one, and does
-   * not open the name again, which would replace a producer that has opened it since. It needs cluster version 7.
+   * Ask for a range of epochs, up to last_epoch. A producer that needs a new epoch then takes the next
+   * one, and does not open the name again, which would replace a producer that has opened it since.
    *
    * @generated from field: bool reserve_epochs = 6;
    */

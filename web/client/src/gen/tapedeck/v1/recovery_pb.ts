@@ -333,8 +333,8 @@ export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*
   messageDesc(file_tapedeck_v1_recovery, 10);
 
 /**
- * RecoveryService continues raft groups from one copy after the others are lost for good. Its calls need cluster
- * version 5, and the admin permission, or monitor for ListLosses.
+ * RecoveryService continues raft groups from one copy after the others are lost for good. Its calls
+ * need the admin permission, or monitor for ListLosses.
  *
  * @generated from service tapedeck.v1.RecoveryService
  */
@@ -383,8 +383,8 @@ export const RecoveryService: GenService<{
  */
 export const AccessRecoveryService: GenService<{
   /**
-   * ConfirmAccess makes the tokens and rules work again as they are now. It needs cluster version 6, and during a
-   * suspension only the admin token file is accepted. It has no effect at other times.
+   * ConfirmAccess makes the tokens and rules work again as they are now. During a suspension only the
+   * admin token file is accepted. It has no effect at other times.
    *
    * @generated from rpc tapedeck.v1.AccessRecoveryService.ConfirmAccess
    */

@@ -68,8 +68,8 @@ export type RedriveRequest = Message<"tapedeck.v1.RedriveRequest"> & {
   onlyFailedSubscription: boolean;
 
   /**
-   * Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the
-   * next call skips them again. Releases before 0.7.0 ignore both fields.
+   * Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the next
+   * call skips them again.
    *
    * @generated from field: bool keep_skipped = 8;
    */
@@ -128,7 +128,7 @@ export type RedriveResponse = Message<"tapedeck.v1.RedriveResponse"> & {
   targets: { [key: string]: number };
 
   /**
-   * Where to continue while remaining is not 0. Releases before 0.7.0 leave it 0.
+   * Where to continue while remaining is not 0.
    *
    * @generated from field: uint64 next_offset = 6;
    */
@@ -275,8 +275,7 @@ export type DeadLetterBacklog = Message<"tapedeck.v1.DeadLetterBacklog"> & {
   atMost: boolean;
 
   /**
-   * Reaches 1 when retention, by time or size, deletes the oldest waiting letter. This and the
-   * losses need cluster version 7.
+   * Reaches 1 when retention, by time or size, deletes the oldest waiting letter.
    *
    * @generated from field: double retention_used = 3;
    */
@@ -317,9 +316,9 @@ export const DeadLetterBacklogSchema: GenMessage<DeadLetterBacklog> = /*@__PURE_
  */
 export const RedriveService: GenService<{
   /**
-   * Redrive republishes the next waiting messages of one partition, each exactly once, and
-   * responds when they are stored. Repeat the call until remaining is 0. Without offset, it is
-   * safe to repeat after any error. It needs cluster version 3.
+   * Redrive republishes the next waiting messages of one partition, each exactly once, and responds
+   * when they are stored. Repeat the call until remaining is 0. Without offset, it is safe to repeat
+   * after any error.
    *
    * @generated from rpc tapedeck.v1.RedriveService.Redrive
    */

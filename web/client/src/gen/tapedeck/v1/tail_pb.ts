@@ -152,8 +152,7 @@ export type TailCursor = Message<"tapedeck.v1.TailCursor"> & {
   last: number;
 
   /**
-   * If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID. Nodes
-   * before release 0.6.0 ignore it.
+   * If set, fail with NOT_FOUND in another cluster, where a topic can have the same ID.
    *
    * @generated from field: fixed64 cluster_id = 4;
    */
@@ -262,9 +261,6 @@ export type TailResponse = Message<"tapedeck.v1.TailResponse"> & {
   warning?: Status | undefined;
 
   /**
-   * Nodes set it from release 0.6.0 on. Check it in each stream that uses last, report_caught_up
-   * or stop_at_end, because an older node ignores those fields.
-   *
    * @generated from field: bool supports_end = 6;
    */
   supportsEnd: boolean;
@@ -293,7 +289,7 @@ export type TailResponse = Message<"tapedeck.v1.TailResponse"> & {
   caughtUp: boolean;
 
   /**
-   * The cluster's ID, for TailCursor. Nodes set it from release 0.6.0 on.
+   * The cluster's ID, for TailCursor.
    *
    * @generated from field: fixed64 cluster_id = 10;
    */

@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -94,5 +95,42 @@ func TestMistakesAreRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q gives %v, want an error with %q", text, err, want)
 		}
+	}
+}
+
+func TestVersionsThatThisReleaseCannotRunAreRefused(t *testing.T) {
+	for format, place := range map[string]string{
+		"cluster seed=1 version=%d\n----\n":                       "line 1, column 16: cluster: version",
+		"cluster seed=1\ncrash n1\nrestart n1 version=%d\n----\n": "line 3, column 12: restart: version",
+		"swarm seed=1\noperator from_version=%d\n----\n":          "line 2, column 10: operator: from_version",
+	} {
+		for _, version := range []uint64{1, 6, 9, 1<<32 + 7} {
+			want := fmt.Sprintf("%s=%d is out of range; this release runs cluster versions 7 and 8", place, version)
+			_, err := sim.RunScenario(fmt.Sprintf(format, version), nil)
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
+		}
+		for _, version := range []uint64{7, 8} {
+			if _, err := sim.RunScenario(fmt.Sprintf(format, version), nil); err != nil {
+				t.Errorf("version %d: %v", version, err)
+			}
+		}
+	}
+}
+
+func TestAFileThatUpgradesStartsAtThePreviousVersion(t *testing.T) {
+	const text = `cluster seed=1 nodes=1 topic=orders replicas=1
+crash n1
+restart n1 version=8
+settle
+upgrade
+----
+settled
+cluster version 7 -> 8
+`
+	r, err := sim.RunScenario(text, nil)
+	if err != nil || len(r.Differences) > 0 {
+		t.Errorf("%v, %v", r.Differences, err)
 	}
 }

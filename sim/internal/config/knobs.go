@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/choice"
+	"github.com/tapedeck/tapedeck/core/compat"
 )
 
 // Knob is one option by name, as text.
@@ -39,6 +40,22 @@ func numberKnob[T ~int | ~int64 | ~uint64 | ~uint32](name string, v *T) Knob {
 			return fmt.Errorf("%q is not a number", s)
 		}
 		*v = T(n)
+		return nil
+	}}
+}
+
+// releaseKnob sets a node's release. 0, the default, stands for the latest one.
+func releaseKnob(name string, v *compat.Version) Knob {
+	var parsed uint64
+	number := numberKnob(name, &parsed)
+	return Knob{name, func() string { return fmt.Sprint(*v) }, func(s string) error {
+		if err := number.Set(s); err != nil {
+			return err
+		}
+		if err := CheckRelease(parsed); err != nil && parsed != 0 {
+			return err
+		}
+		*v = compat.Version(parsed)
 		return nil
 	}}
 }
@@ -128,7 +145,7 @@ func (o *Options) operatorKnobs() []Knob {
 		durationKnob("drain_for", &p.DrainFor), durationKnob("join", &p.Join), durationKnob("join_for", &p.JoinFor),
 		durationKnob("topic", &p.Topic), durationKnob("topic_for", &p.TopicFor), durationKnob("names", &p.Names),
 		durationKnob("partitions", &p.Partitions), durationKnob("retention", &p.Retention),
-		durationKnob("access", &p.Access), durationKnob("rebuild", &p.Rebuild), numberKnob("from_version", &p.Upgrade.From),
+		durationKnob("access", &p.Access), durationKnob("rebuild", &p.Rebuild), releaseKnob("from_version", &p.Upgrade.From),
 		numberKnob("readdress", &p.Readdress), durationKnob("discover", &p.Discover),
 		durationKnob("free_space", &p.FreeSpace), durationKnob("replace", &p.Replace),
 		numberKnob("wrong_store", &p.WrongStore),

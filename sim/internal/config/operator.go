@@ -1,6 +1,8 @@
 package config
 
 import (
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -69,6 +71,15 @@ type UpgradeOptions struct {
 	Install   time.Duration  // mean time between upgrades or rollbacks of one node; 0: never
 	Finalize  time.Duration  // mean time between `cluster upgrade` commands; 0: the cluster stays mixed
 	Interrupt random.Rate    // probability of a fault right after a finalization step
+}
+
+// CheckRelease returns an error unless the simulator can run the release that supports cluster versions up to v.
+func CheckRelease(v uint64) error {
+	if v > math.MaxUint32 || !compat.Version(v).Runs() {
+		return fmt.Errorf("%d is out of range; this release runs cluster versions %d and %d",
+			v, compat.Floor, compat.Latest())
+	}
+	return nil
 }
 
 // drawUpgrade starts a sixth of the seeds on the previous release.

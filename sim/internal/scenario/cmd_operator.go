@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/config"
 )
 
 // add [capacity=BYTES] starts one more node and prints its name.
@@ -82,8 +83,8 @@ func (s *scenario) upgrade(c *command) {
 // release reads the version= argument: the highest cluster version that a node's release supports.
 func (c *command) release(otherwise compat.Version) compat.Version {
 	v := c.num("version", uint64(otherwise))
-	if !compat.Version(v).Runs() {
-		c.fail("version=%d is out of range; this release runs cluster versions %d and %d", v, compat.Floor, compat.Latest())
+	if err := config.CheckRelease(v); err != nil {
+		c.fail("version=%v", err)
 	}
 	return compat.Version(v)
 }

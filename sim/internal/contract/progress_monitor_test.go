@@ -28,7 +28,7 @@ func newFixture(s model.SubscriptionSettings) *fixture {
 	f := &fixture{}
 	s.MinBackoff = time.Minute
 	s.MaxBackoff = time.Minute
-	f.Monitor = NewProgressMonitor(ProgressConfig{
+	f.ProgressMonitor = NewProgressMonitor(ProgressConfig{
 		Settings: s,
 		Now:      func() time.Duration { return f.now },
 		Owner:    func(model.Partition) model.MemberID { return "a" },

@@ -64,7 +64,7 @@ func (r *Runner) startCompaction() {
 	}
 }
 
-// setPolicy retries until the change succeeds, which a cluster of an old version may never allow.
+// setPolicy retries until the change succeeds.
 func (k *compactionLoad) setPolicy(compact bool) {
 	if k.busy {
 		return

@@ -7,7 +7,6 @@ import (
 )
 
 // featureProbes has, for the features that a run can draw and then fail to use, a probe that shows their use.
-// A cluster of an old version refuses most of them.
 var featureProbes = map[string]string{
 	"scheduling": probeScheduledReleased,
 	"compaction": probeCompactedGap,

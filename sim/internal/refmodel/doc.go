@@ -1,6 +1,6 @@
 // Package refmodel is an executable specification of the client API: topics, subscriptions,
 // producers, delivery, leases, attempts, membership, dead letters, redrive, scheduled messages,
-// access and restores. It does not cover retention, expiry, quotas, older cluster versions, or
+// access and restores. It does not cover retention, expiry, quotas, upgrades, or
 // requests with an unknown outcome; the history check and the contracts do.
 //
 // Check decides whether a History could have come from the specification. It bounds every value

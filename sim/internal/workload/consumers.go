@@ -59,7 +59,7 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 	cfg.Handover = cl.rand.IntN(4) > 0 || number == lateJoiner
 	if cfg.Handover {
 		cfg.Concurrency = random.Pick(cl.rand, 1, 2, 8)
-		// The others hold messages by count, as the clients of releases 0.5.0 and 0.6.0 do.
+		// The others hold messages by count, as a client that is written from the manual may.
 		cfg.Prefetch = o.Prefetch > 0 && r.World.Stream("prefetch "+cl.name).IntN(4) > 0
 	}
 	if number == stallingConsumer {

@@ -23,7 +23,7 @@ var (
 	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
 		"or its clocks differed by more than 5 seconds"}
 	MemberWithoutHandover = Excuse{"order of handlers, for messages that a released client held", "reference/delivery.md",
-		"can still overlap if a late ack without delivery IDs, such as an older client's, covers the running message"}
+		"two handlers of a key can still overlap if a late ack without delivery IDs"}
 	LeaderNamedInIsolation = Excuse{"one Kafka leader per epoch, in an isolated node's responses", "reference/kafka.md",
 		"While a node cannot reach a metadata quorum, it can name another leader without a new epoch"}
 	DeletionWarningLasts = Excuse{"no warning of an earlier deletion from a compacted topic", "reference/storage.md",

@@ -29,12 +29,8 @@ BASELINES ?= $(wildcard tools/handlertest/testdata/life/*.json)
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST      ?= dist
 
-# The cluster versions of the releases. `make chaos SCENARIO=upgrade` starts from FROM.
-RELEASES := $(shell cut -d ' ' -f 1 tools/released/releases.txt)
-LATEST   := $(lastword $(RELEASES))
-FROM     ?= $(LATEST)
-# Each release was compared with all earlier ones, so QUICK=1 compares only with the oldest and the newest.
-COMPARED := $(if $(filter 1,$(QUICK)),$(firstword $(RELEASES)) $(LATEST),$(RELEASES))
+# The cluster version of the last release.
+LATEST := $(lastword $(shell cut -d ' ' -f 1 tools/released/releases.txt))
 
 # The slice of the long tests (tools/slices.txt). If it is empty, all of them run.
 SLICE ?= $(if $(filter 1,$(QUICK)),$(shell sh tools/slices.sh current))
@@ -51,7 +47,7 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-tools build-releases $(RELEASES:%=build-v%) test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
+	compat compat-api compat-schema compat-names build-tools build-releases test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
 	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
@@ -128,16 +124,16 @@ wasm: ## build the simulated packages for WebAssembly
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim ./checker/... ./web/playground/wasm
 
 lint: ## run the pinned golangci-lint on the Go files added since release 0.1.0; PATHS=client limits it
-	@commit=$$(sh tools/release.sh commit) && linter=$$(sh tools/tool.sh golangci-lint) && \
+	@commit=$$(sh tools/release.sh commit 1) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 
-compat: compat-api compat-schema compat-names ## fail if a program written against any release would break
+compat: compat-api compat-schema compat-names ## fail if a program written against the last release would break
 
-compat-api: ## compare the exported Go API with every release (apidiff)
-	sh tools/release.sh api '$(COMPARED)'
+compat-api: ## compare the public Go packages with the last release (apidiff)
+	sh tools/release.sh api
 
-compat-schema: ## compare the protobuf schema with every release (buf breaking; needs npm)
-	sh tools/release.sh schema '$(COMPARED)'
+compat-schema: ## compare the protobuf schema with the last release (buf breaking; needs npm)
+	sh tools/release.sh schema
 
 compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
@@ -145,12 +141,12 @@ compat-names: ## check the released flags, routes, metrics and scenario commands
 test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
-test-chart: build build-v6 ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; five minutes); RUN=Shrink limits it; CHART=DIR tests another chart
+test-chart: build build-releases ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; five minutes); RUN=Shrink limits it; CHART=DIR tests another chart
 	sh deploy/testdata/setup-kubernetes.sh
 	$(GO) test -tags integration -count 1 -timeout 30m -v -run '^TestIntegrationChart$$/($(RUN))' ./deploy \
 		-args -chart '$(abspath $(or $(CHART),deploy/chart))'
 
-test-containers: build-v$(LATEST) ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; over an hour on two idle cores)
+test-containers: build-releases ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; over an hour on two idle cores)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
 
 test-arm64: ## run the demo, the storage tests, a data directory from amd64 and ARM64_SEEDS under qemu-user, which it installs (Debian, as root)
@@ -163,9 +159,7 @@ build-tools: ## build the S3 servers of test-integration, which otherwise builds
 	sh tools/tool.sh rclone
 	sh tools/tool.sh versitygw
 
-build-releases: $(RELEASES:%=build-v%) ## build each release from the git history as bin/tapedeck-vN, where N is its cluster version; build-vN builds one
-
-$(RELEASES:%=build-v%): build-v%: bin/tapedeck-v%
+build-releases: bin/tapedeck-v$(LATEST) ## build the last release from the git history as bin/tapedeck-vN, where N is its cluster version
 
 bin/tapedeck-v%:
 	sh tools/release.sh build $*
@@ -181,7 +175,7 @@ handler-runs: build build-releases ## check what handlers see in our clients and
 LIFE = $(GO) test -C tools/handlertest -tags integration -count 1 -timeout 1h -run '^TestLife$(1)' -args \
 	-life-table '$(abspath $(or $(TABLE),bin/life.json))' -life-baselines '$(abspath $(BASELINES))'
 
-life: $(if $(SYSTEM),,build) ## measure eight clients in deploys, kills and other events, and compare with BASELINES (ten minutes); CLIENT=java EVENT=kill JOBS=long limit it; SYSTEM=bin/tapedeck-v6 or kafka
+life: $(if $(SYSTEM),,build) ## measure eight clients in deploys, kills and other events, and compare with BASELINES (ten minutes); CLIENT=java EVENT=kill JOBS=long limit it; SYSTEM=bin/tapedeck-v7 or kafka
 	$(call LIFE,) -first-seed $(SEED) $(if $(AGAIN),-life-again) \
 		-life-cells '^($(or $(EVENT),.*))/($(or $(CLIENT),.*))/($(or $(JOBS),.*))$$' \
 		-life-system '$(if $(filter kafka,$(SYSTEM)),kafka,$(abspath $(or $(SYSTEM),bin/tapedeck)))'
@@ -264,9 +258,9 @@ shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for
 sim-scale: ## simulate the loss of a rack and report traffic and time to heal: SCALE_NODES=180
 	$(GO) test ./sim/internal/workload -run TestRackLoss -count 1 -v -timeout 1h -nodes $(or $(SCALE_NODES),180)
 
-chaos: build $(if $(filter upgrade,$(SCENARIO)),build-v$(FROM)) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
 	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
-		-old-bin bin/tapedeck-v$(FROM) $(CHAOS)
+		-old-bin bin/tapedeck-v$(LATEST) $(CHAOS)
 
 soak: TIME = 2h
 soak: build ## run the churn of all three protocols on real nodes, and fail if heap, goroutines or descriptors rise: TIME=2h
@@ -277,7 +271,7 @@ bench: build ## benchmark three local nodes against the hardware baseline; QUICK
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
 	bin/suite $(if $(QUICK),--quick) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-build-bench: build build-v$(LATEST) ## build the programs of bench-peers, including the suite with the latest release's client
+build-bench: build build-releases ## build the programs of bench-peers, including the last release's suite
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	sh tools/release.sh suite $(LATEST)
@@ -310,7 +304,7 @@ bench-pubsub: build ## compare Google's Go client with native shared mode (Linux
 bench-apply: build ## time tapedeck apply for 1,000 topics with their subscriptions and rules, and for finding no difference
 	@bash tools/bench-apply.sh bin/tapedeck
 
-bench-partitions: build build-v$(LATEST) ## measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
+bench-partitions: build build-releases ## measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
 	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m -baseline ../../bin/tapedeck-v$(LATEST)
 
 bench-segments: build ## measure the start of one node with 500,000 closed segments (Linux; ten minutes and 2 GiB of disk)

@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
 var chartDir = flag.String("chart", "chart", "the chart that TestIntegrationChart tests")
@@ -36,7 +39,7 @@ func TestIntegrationChart(t *testing.T) {
 		{"Grow", "tapedeck", testGrow},
 		{"StoreDropped", "tapedeck", testStoreDropped},
 		{"NoStatefulSet", "tapedeck", testNoStatefulSet},
-		{"FromRelease6", "tapedeck", testFromRelease6},
+		{"FromLastRelease", "tapedeck", testFromLastRelease},
 		{"Dependency", "shop-tapedeck", testDependency},
 		{"ReleasedDependency", "shop", testReleasedDependency},
 		{"Monitoring", "tapedeck", testMonitoring},
@@ -170,9 +173,9 @@ func testNoStatefulSet(r *installation) {
 	r.expect("if helm install tapedeck ./chart --set replicas=2; then exit 1; fi", "from 3 to 2")
 }
 
-func testFromRelease6(r *installation) {
-	r.useReleasedChart()
-	r.install("tapedeck ./old --set image=tapedeck:0.6.0")
+func testFromLastRelease(r *installation) {
+	r.useReleasedChart(released.Last())
+	r.install("tapedeck ./old --set image=tapedeck:released")
 	const identity = "kubectl get statefulset,service,persistentvolumeclaim --output 'jsonpath={..uid}'"
 	before := r.run(identity)
 	r.run(upgrade + "--reuse-values --dry-run=server")
@@ -204,9 +207,9 @@ func testDependency(r *installation) {
 	r.keepsPods(func() { r.run("helm upgrade shop ./shop" + override) })
 }
 
-// The released chart named a dependency after the release.
+// The chart of 0.6.0 named a dependency after the Helm release. Its volumes keep those names in every later chart.
 func testReleasedDependency(r *installation) {
-	r.useReleasedChart()
+	r.useReleasedChart(released.All()[compat.V6-1])
 	writeParent(r, "old")
 	r.install("shop ./shop")
 	writeParent(r, "chart")

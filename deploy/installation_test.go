@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
 // This file installs Helm releases on the API server of tools/localkube.
@@ -34,7 +36,7 @@ func startKubernetes(t *testing.T) kubernetes {
 		"KUBECONFIG=" + k.dir + "/kubeconfig", "KUBECACHEDIR=" + dir + "/cache"}
 	s := &server{shell: shell{t: t, env: k.env}}
 	cmd := s.command(dir+"/localkube", k.dir, "tapedeck:local="+bin+"/tapedeck", "tapedeck:next="+bin+"/tapedeck",
-		"tapedeck:0.6.0="+bin+"/tapedeck-v6")
+		"tapedeck:released="+bin+"/tapedeck-"+released.Last().Name())
 	cmd.Stderr = t.Output()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that it stops its processes
 	check(t, cmd.Start())
@@ -101,10 +103,9 @@ func (r *installation) logPodsIfFailed() {
 	}
 }
 
-// useReleasedChart puts the chart of release 0.6.0 in the directory old.
-func (r *installation) useReleasedChart() {
-	shell{t: r.t, dir: ".."}.run(`commit=$(awk '$1 == 6 { print $2 }' tools/released/releases.txt)
-		git archive --prefix old/ $commit:deploy/chart | tar -x -C ` + r.dir)
+// useReleasedChart puts the chart of a release in the directory old.
+func (r *installation) useReleasedChart(release released.Release) {
+	shell{t: r.t, dir: ".."}.run("git archive --prefix old/ " + release.Commit + ":deploy/chart | tar -x -C " + r.dir)
 }
 
 // install returns when the pods are ready, and the topic orders has messages.

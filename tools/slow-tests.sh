@@ -11,7 +11,7 @@ slow_computing=$(alternatives \
 	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
 	TestAFilmChangesNothing TestEachFaultHasAnEffect TestEngine TestSeeds TestSeededWorkloads \
-	TestTheModelRejectsFalseHistories TestWords)
+	TestTheModelRejectsFalseHistories TestWords TestRaise)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \
@@ -35,4 +35,4 @@ slow_packages="$slow_packages ./cmd/internal/apply ./node/live/pubsub ./node/liv
 # The tests with the build tag integration that only compute.
 integration_computing="TestIntegration($(alternatives \
 	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \
-	AgingByAYear AgingByTenTimesTheChurn TenIdleMinutes Wasm))"
+	AgingByAYear AgingByTenTimesTheChurn RaiseOfEveryCluster TenIdleMinutes Wasm))"

@@ -43,7 +43,7 @@ bin/pubsub-worker:
 bin/share-worker:
 	$(GO) build -C tools/kafkaclients -o "$(CURDIR)/$@" ./worker
 
-bin/handler-worker-v%: $(wildcard tools/handlertest/worker/*.go internal/testkit/handlerworker/*.go) web/testing/worker.ts | $(WEB_MODULES)
+bin/handler-worker-v%: | $(WEB_MODULES)
 	sh tools/release.sh worker $*
 
 # The programs of tools/incidenttest, which builds them itself. The second must find Playwright in node_modules.

@@ -163,10 +163,7 @@ groups:
           summary: "{{ $labels.node }} found corrupt data"
           runbook: docs/operations/runbook.md#tapedeckcorruptionfound
       - alert: TapedeckCorruptionUnrepaired
-        # The counter is for releases up to 0.5.0, which lack the gauge.
-        expr: >-
-          tapedeck_segment_unrepaired_ranges > 0
-          or (increase(tapedeck_segment_unrepaired_total[1h]) > 0 unless tapedeck_segment_unrepaired_ranges)
+        expr: tapedeck_segment_unrepaired_ranges > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} has corrupt or missing data that it cannot repair"
@@ -457,10 +454,7 @@ groups:
           summary: "{{ $labels.node }} cannot write its audit log"
           runbook: docs/operations/runbook.md#tapedeckauditrecordslost
       - alert: TapedeckIssuerUnavailable
-        # The counter is for releases up to 0.5.0, which lack the gauge.
-        expr: >-
-          tapedeck_oidc_fetch_failing == 1
-          or (increase(tapedeck_oidc_fetch_failures_total[10m]) > 0 unless tapedeck_oidc_fetch_failing)
+        expr: tapedeck_oidc_fetch_failing == 1
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -55,14 +55,10 @@ TapedeckCorruptionFound:
 TapedeckCorruptionFound/at a start after a long downtime:
   - ['tapedeck_segment_damaged_total', _x60 1+0x140, _x170 1+0x30]
   - ['process_start_time_seconds', _x60 3600+0x140, _x170 10200+0x30]
-TapedeckCorruptionUnrepaired/for hours, unlike a range that was repaired:
-  - ['tapedeck_segment_unrepaired_total', 0+0x160 1+0x40, 0 1+0x200]
+TapedeckCorruptionUnrepaired:
   - ['tapedeck_segment_unrepaired_ranges', 0+0x160 1+0x5 0+0x35, 0 1+0x200]
 TapedeckCorruptionUnrepaired/after a long downtime:
-  - ['tapedeck_segment_unrepaired_total', _x170 0+0x30, _x170 1+0x30]
   - ['tapedeck_segment_unrepaired_ranges', _x170 0+0x30, _x170 1+0x30]
-TapedeckCorruptionUnrepaired:
-  - ['tapedeck_segment_unrepaired_total', 5+0x200, 5+1x200]
 TapedeckScrubOverdue:
   - ['tapedeck_scrub_age_seconds', 0+60x200, 700000+60x200]
 TapedeckNearLimit:
@@ -147,11 +143,8 @@ TapedeckAuditRecordsLost/without further records:
   - ['tapedeck_audit_write_failing', 1+0x30 0+0x170, 1+0x200]
 TapedeckAuditRecordsLost:
   - ['tapedeck_audit_write_failures_total', 0+0x200, 0+1x200]
-TapedeckIssuerUnavailable/with few tokens:
-  - ['tapedeck_oidc_fetch_failures_total', 1+0x200, 1+0x200]
-  - ['tapedeck_oidc_fetch_failing', 1+0x30 0+0x170, 1+0x200]
 TapedeckIssuerUnavailable:
-  - ['tapedeck_oidc_fetch_failures_total', 3+0x200, 0+1x200]
+  - ['tapedeck_oidc_fetch_failing', 1+0x30 0+0x170, 1+0x200]
 TapedeckPublishQuotaExceeded:
   - ['tapedeck_auth_refusals_total{reason="publish_quota"}', 5+0x200, 0+1x200]
 TapedeckRequestsDenied:

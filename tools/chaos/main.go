@@ -28,6 +28,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
@@ -69,8 +70,8 @@ func main() {
 	flag.IntVar(&o.keys, "keys", 100_000, "keys in the compacted scenario; 0 measures a compaction of distinct keys")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
-	flag.StringVar(&o.oldBin, "old-bin", "bin/tapedeck-v1",
-		"released binaries for the upgrade scenario, oldest first and separated by commas")
+	flag.StringVar(&o.oldBin, "old-bin", fmt.Sprint("bin/tapedeck-v", compat.Floor),
+		"the last release's binary, for the upgrade scenario")
 	flag.IntVar(&o.size, "size", 0, "mean message size in the power-loss scenario (default 400)")
 	flag.IntVar(&o.losses, "losses", 5, "number of losses in the power-loss scenario, and of each kind in failover")
 	flag.IntVar(&o.width, "partitions", 2000, "number of partitions in the scenarios cpu-limit and failover")

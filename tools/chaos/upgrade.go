@@ -9,22 +9,17 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
-
-// featuresVersion is the first cluster version that supports all loads of -features.
-const featuresVersion = 3
 
 // rollingUpgrade is the state of the upgrade scenario.
 type rollingUpgrade struct {
 	*nemesis
 	oldBin, newBin string
-	between        []string       // releases that n2 runs on its way from oldBin to newBin
-	versions       map[string]int // the cluster version that each binary supports
 }
 
 type upgradeStep struct {
@@ -33,38 +28,32 @@ type upgradeStep struct {
 	run  func(context.Context, *harness.Node) error
 }
 
-// upgrade takes three nodes from a release to the current code under load. The load includes seeks, a
+// upgrade takes three nodes from the last release to the current code under load. The load includes seeks, a
 // filter, and a shared subscription with nacks and dead letters. The old CLI publishes and consumes
 // throughout, and runs administrative commands after each step. The steps last at least -time together.
 // The loads of -features start on the old release and run through all steps.
 //
 //  1. The nodes get the new release one by one. "cluster upgrade" must fail and name the remaining old
-//     nodes. At version 1, "--retention forever" must fail and name the command to run.
-//  2. A new node and then an old node are wiped while both peers run other releases. Each receives a
+//     nodes.
+//  2. A new node and then an old node are wiped while both peers run the other release. Each receives a
 //     snapshot of every raft group and then leads the partitions.
 //  3. One node writes a checkpoint, is killed, rolls back to the old release, and is upgraded again.
-//  4. "cluster upgrade" finalizes, and "--retention forever" must work.
+//  4. "cluster upgrade" finalizes.
 //  5. The old release must refuse an upgraded directory and change nothing but the process ID in LOCK.
 //     With an empty directory, it must not be admitted under an existing or a new name.
 func (s *stage) upgrade(ctx context.Context) error {
 	if s.nodes != 3 {
 		return errors.New("-nodes: the upgrade scenario runs 3 nodes")
 	}
-	old := strings.Split(s.oldBin, ",")
-	versions, err := supportedVersions(ctx, slices.Concat(old, []string{s.Bin}))
-	if err != nil {
-		return fmt.Errorf("%w; build the releases with: make build-releases", err)
-	}
-	if s.features && versions[old[0]] < featuresVersion {
-		return fmt.Errorf("-features needs a release of cluster version %d or later, but %s supports only version %d",
-			featuresVersion, old[0], versions[old[0]])
+	if _, err := os.Stat(s.oldBin); err != nil {
+		return fmt.Errorf("%w; build the last release with: make build-releases", err)
 	}
 	c, err := s.NewCluster(s.nodes, "--segment-size", "1MiB")
 	if err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {
-		n.Bin = old[0]
+		n.Bin = s.oldBin
 	}
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue, cfg.seeker = true, true
@@ -83,7 +72,7 @@ func (s *stage) upgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u := &rollingUpgrade{n, old[0], s.Bin, old[1:], versions}
+	u := &rollingUpgrade{n, s.oldBin, s.Bin}
 	err = u.withOldCLI(ctx, func(ctx context.Context) error { return u.runSteps(ctx, s.time) })
 	if err == nil && s.features {
 		err = loads.Finish(ctx)
@@ -94,32 +83,14 @@ func (s *stage) upgrade(ctx context.Context) error {
 	return u.end(ctx)
 }
 
-// supportedVersions asks each binary for its highest cluster version.
-func supportedVersions(ctx context.Context, bins []string) (map[string]int, error) {
-	versions := map[string]int{}
-	for _, bin := range bins {
-		out, err := harness.NewCLI(bin).Run(ctx, "version", "")
-		version := 1 // which does not print it
-		if _, rest, ok := strings.Cut(out, "supports cluster version "); ok {
-			_, err = fmt.Sscanf(rest, "%d", &version)
-		}
-		if err != nil {
-			return nil, err
-		}
-		versions[bin] = version
-	}
-	return versions, nil
-}
-
 // runSteps runs the steps of the upgrade, spread over at least minTime.
 func (u *rollingUpgrade) runSteps(ctx context.Context, minTime time.Duration) error {
 	n1, n2, n3 := u.c.Nodes[0], u.c.Nodes[1], u.c.Nodes[2]
 	steps := []upgradeStep{
 		{"install the new release", n1, u.install},
 		{"transfer snapshots from old nodes to a new node", n1, u.transferSnapshots},
-		{"install the next releases", n2, u.installBetween},
-		{"transfer snapshots from newer nodes to an old node", n3, u.transferSnapshots},
 		{"install the new release", n2, u.install},
+		{"transfer snapshots from new nodes to an old node", n3, u.transferSnapshots},
 		{"install the new release", n3, u.install},
 		{"roll back a directory that the new release created", n1, u.rollBack},
 		{"install the new release again", n1, u.install},
@@ -177,33 +148,13 @@ func (u *rollingUpgrade) withOldCLI(ctx context.Context, run func(context.Contex
 }
 
 func (u *rollingUpgrade) install(ctx context.Context, n *harness.Node) error {
-	return u.switchTo(ctx, n, u.newBin)
-}
-
-// installBetween makes the cluster a mix of three releases, if there are that many.
-func (u *rollingUpgrade) installBetween(ctx context.Context, n *harness.Node) error {
-	if len(u.between) == 0 {
-		return u.install(ctx, n)
-	}
-	for _, bin := range u.between {
-		if err := u.switchTo(ctx, n, bin); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (u *rollingUpgrade) switchTo(ctx context.Context, n *harness.Node, bin string) error {
-	if n.Bin == bin {
-		return nil
-	}
 	if err := n.Stop(); err != nil {
 		return err
 	}
-	if err := u.startWith(ctx, n, bin); err != nil {
+	if err := u.startWith(ctx, n, u.newBin); err != nil {
 		return err
 	}
-	return u.checkGates(ctx)
+	return u.checkFinalizationRefused(ctx)
 }
 
 // rollBack makes the old release recover from a checkpoint and a journal of the new one.
@@ -215,7 +166,7 @@ func (u *rollingUpgrade) rollBack(ctx context.Context, n *harness.Node) error {
 	if err := u.startWith(ctx, n, u.oldBin); err != nil {
 		return err
 	}
-	return u.checkGates(ctx)
+	return u.checkFinalizationRefused(ctx)
 }
 
 func (u *rollingUpgrade) startWith(ctx context.Context, n *harness.Node, bin string) error {
@@ -291,50 +242,35 @@ func (u *rollingUpgrade) forceCheckpoint(ctx context.Context, n *harness.Node) e
 	return errors.Join(fmt.Errorf("no checkpoint after %d messages", maxMessages), lastErr)
 }
 
-// checkGates checks that finalization is refused through any node while an older node
-// remains, and that a cluster at version 1 refuses the features of version 2.
-func (u *rollingUpgrade) checkGates(ctx context.Context) error {
+// checkFinalizationRefused asks through every node, if an old node remains.
+func (u *rollingUpgrade) checkFinalizationRefused(ctx context.Context) error {
 	var blockers []string
 	for _, n := range u.c.Nodes {
 		if n.Bin != u.newBin {
-			blockers = append(blockers, fmt.Sprintf("node %s supports only version %d", n.ID, u.versions[n.Bin]))
+			blockers = append(blockers, fmt.Sprintf("node %s supports only version %d", n.ID, compat.Floor))
 		}
 	}
+	if len(blockers) == 0 {
+		return nil
+	}
 	for _, n := range u.c.Nodes {
-		c := harness.NewCLI(u.newBin, n)
-		var err error
-		if u.versions[n.Bin] == 1 { // it has no such command
-			err = c.ExpectRefusal(ctx, "cluster upgrade", "node "+n.ID)
-		} else if len(blockers) > 0 {
-			err = c.ExpectRefusal(ctx, "cluster upgrade", blockers...)
-		}
-		if u.versions[u.oldBin] == 1 && n.Bin != u.oldBin {
-			err = errors.Join(err,
-				c.ExpectRefusal(ctx, "topic create archive --retention forever", "tapedeck cluster upgrade"),
-				c.ExpectRefusal(ctx, "topic update "+topicName+" --retention forever", "tapedeck cluster upgrade"))
-		}
-		if err != nil {
+		if err := harness.NewCLI(u.newBin, n).ExpectRefusal(ctx, "cluster upgrade", blockers...); err != nil {
 			return fmt.Errorf("through %s: %w", n.ID, err)
 		}
 	}
-	u.Say("older nodes that block finalization: %d", len(blockers))
+	u.Say("old nodes that block finalization: %d", len(blockers))
 	return nil
 }
 
 func (u *rollingUpgrade) finalize(ctx context.Context, n *harness.Node) error {
-	err := harness.NewCLI(u.newBin, n).RunAll(ctx, "cluster upgrade",
-		"topic create archive --retention forever", "topic update "+topicName+" --retention forever",
-		"topic update "+cliTopic+" --retention forever")
-	if err != nil {
+	if err := harness.NewCLI(u.newBin, n).RunAll(ctx, "cluster upgrade"); err != nil {
 		return err
 	}
+	finalized := fmt.Sprint("already at version ", compat.Latest())
 	for _, peer := range u.c.Nodes {
-		err = errors.Join(err, harness.NewCLI(u.newBin, peer).ExpectOutput(ctx, "cluster upgrade",
-			fmt.Sprint("already at version ", u.versions[u.newBin])))
-		for _, topic := range []string{"archive", topicName} {
-			err = errors.Join(err, harness.NewCLI(u.newBin, peer).ExpectOutput(ctx, "topic get "+topic, "forever"),
-				harness.NewCLI(u.oldBin, peer).ExpectOutput(ctx, "topic get "+topic, topic))
+		if err := harness.NewCLI(u.newBin, peer).ExpectOutput(ctx, "cluster upgrade", finalized); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

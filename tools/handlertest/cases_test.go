@@ -162,7 +162,7 @@ const churnTime = 10 * time.Second
 func (c *testCase) churn(s *tapedeckv1.CreateSubscriptionRequest) {
 	c.create(4, s)
 	c.publish(12, 60)
-	publisher := c.start(settings{Form: "publish", Keys: 12, DelayMs: 40, ReuseBuffers: !c.isLenient})
+	publisher := c.start(settings{Form: "publish", Keys: 12, DelayMs: 40, ReuseBuffers: true})
 	members := []*worker{c.startRandomMember(), c.startRandomMember()}
 	var frozen sync.WaitGroup
 	for end := time.Now().Add(churnTime); time.Now().Before(end); {

@@ -79,9 +79,6 @@ func (c *testCase) checkCalls(log []*client.Message) {
 			c.t.Fatalf("offset %d of partition %d is acked, but no handler has finished it", m.Offset, m.Partition)
 		}
 	}
-	if c.isLenient {
-		return
-	}
 	for _, violations := range [][]error{handlerorder.Overlaps(calls), handlerorder.Regressions(calls)} {
 		if len(violations) > 0 {
 			c.t.Errorf("%d keys, such as: %v", len(violations), violations[0])

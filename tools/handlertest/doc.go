@@ -4,7 +4,7 @@
 // Each member and publisher is a process of its own: the program in the folder worker, web/testing/worker.ts, or one in
 // tools/pubsubtest. A worker reads its settings as JSON, and prints a line of JSON when a handler starts or ends. The
 // cases stop, kill and freeze workers, and check those lines against the topic's log. `make handler-runs` repeats them
-// with many seeds, and with clients and nodes of different releases. Releases before 0.5.0 get no order checks.
+// with many seeds, and with clients and nodes of the last release.
 //
 // A run fails if two members handle a key at once, a key skips a message or ends with an old value, a failure uses no
 // attempt, or a stored message is not the caller's. An ordered subscription is allowed one more failure per move of a

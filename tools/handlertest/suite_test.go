@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -32,8 +31,6 @@ var (
 // versions selects the programs of a run. 0 stands for the current code.
 type versions struct {
 	nodes, clients int
-	// isLenient leaves out the checks that need cluster version 5 and its clients.
-	isLenient bool
 	// isPubsub replaces the members' clients by Google's libraries, which use no TLS here.
 	isPubsub bool
 }
@@ -82,7 +79,7 @@ func startSite(t *testing.T, v versions) *site {
 	t.Helper()
 	s := &site{versions: v, dir: t.TempDir()}
 	stage := harness.New(binary("tapedeck", v.nodes), s.dir, rand.Uint64())
-	stage.Secured = v.clients != 1 && !v.isPubsub // release 1 has no TLS
+	stage.Secured = !v.isPubsub
 	t.Cleanup(stage.Close)
 	var flags []string
 	if v.isPubsub {
@@ -197,36 +194,12 @@ func TestIntegrationHandlers(t *testing.T) {
 
 // TestIntegrationReleases runs the clients of the last release with the current nodes, and the reverse.
 func TestIntegrationReleases(t *testing.T) {
-	last := len(released.All())
-	playReleases(t, []versions{{clients: last}, {nodes: last}})
-}
-
-// TestIntegrationEarlierReleases does the same with the other releases. With those before 0.5.0, nothing may be lost
-// or stuck, but the handlers can overlap.
-func TestIntegrationEarlierReleases(t *testing.T) {
-	const oldestNodes = 4
-	var pairs []versions
-	for release := 1; release < len(released.All()); release++ {
-		pairs = append(pairs, versions{clients: release})
-		if release >= oldestNodes {
-			pairs = append(pairs, versions{nodes: release})
-		}
-	}
-	playReleases(t, pairs)
-}
-
-func playReleases(t *testing.T, pairs []versions) {
-	const firstWithOrder = 5
-	for _, v := range pairs {
-		v.isLenient = max(v.clients, v.nodes) < firstWithOrder
+	last := int(released.Last().Version)
+	for _, v := range []versions{{clients: last}, {nodes: last}} {
 		buildWorkers(t, v.clients)
 		t.Run(fmt.Sprintf("clients-%d-nodes-%d", v.clients, v.nodes), func(t *testing.T) {
 			t.Parallel()
-			languages := []string{"go", "ts"}
-			if v.clients == 1 { // it has no TypeScript client
-				languages = slices.Delete(languages, 1, 2)
-			}
-			r := &run{site: startSite(t, v), seed: uint64(*firstSeed), languages: languages}
+			r := &run{site: startSite(t, v), seed: uint64(*firstSeed), languages: []string{"go", "ts"}}
 			r.playWithFailovers(t, churnCases)
 		})
 	}

@@ -38,11 +38,7 @@ func start(t *testing.T, secured bool, flags ...string) *cluster {
 
 // launch is start for a test's second cluster.
 func launch(t *testing.T, secured bool, flags ...string) *cluster {
-	return launchRelease(t, "../../bin/tapedeck", secured, flags...)
-}
-
-func launchRelease(t *testing.T, bin string, secured bool, flags ...string) *cluster {
-	stage := harness.New(bin, t.TempDir(), rand.Uint64())
+	stage := harness.New("../../bin/tapedeck", t.TempDir(), rand.Uint64())
 	stage.Secured = secured
 	t.Cleanup(stage.Close)
 	c := &cluster{Cluster: must(stage.NewCluster(3, flags...)), t: t, brokers: must(ports.Reserve(3))}

@@ -115,24 +115,6 @@ func TestIntegrationEveryCodecReachesEveryReader(t *testing.T) {
 	readAll("restored")
 }
 
-func TestIntegrationCompressedBatchesAllowARollback(t *testing.T) {
-	t.Parallel()
-	c := launchRelease(t, "../../bin/tapedeck-v3", false)
-	restart := func(bin string) {
-		c.Stop()
-		c.Bin = bin
-		check(t, c.Start(c.context()))
-	}
-	batches, want, _ := compressedEvents()
-	check(t, c.CLI().RunAll(c.context(), "topic create events --partitions 1"))
-	restart("../../bin/tapedeck")
-	c.produceBatches("events", batches)
-	restart("../../bin/tapedeck-v3")
-	if got := c.readFranzGo("events", "", len(want)); !slices.Equal(got, want) {
-		t.Errorf("got %v", got)
-	}
-}
-
 // wireBytes counts the bytes of a franz-go client's requests and responses of one API.
 type wireBytes struct {
 	key           kmsg.Key

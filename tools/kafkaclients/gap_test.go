@@ -191,20 +191,12 @@ func TestIntegrationQuietPartitionThroughARecovery(t *testing.T) {
 	q.checkFollowed(firstGapEnd)
 }
 
-func TestIntegrationGapOfRelease5(t *testing.T) {
-	t.Parallel()
-	q := newQuietLog(launchRelease(t, "../../bin/tapedeck-v5", false))
+func TestIntegrationQuietPartitionThroughRepeatedRecoveries(t *testing.T) {
+	q := newQuietLog(start(t, false))
 	survivor := q.Nodes[0]
-	check(t, q.RecoverAsRelease5(q.context(), survivor))
+	check(t, q.CLI().RunAll(q.context(), "cluster wait"))
+	check(t, q.Recover(q.context(), survivor))
 	check(t, q.ReplaceLost(q.context(), survivor))
-
-	// The first new node also reads from leaders that run the release.
-	q.Bin = "../../bin/tapedeck"
-	check(t, survivor.RestartGracefully(q.context()))
-	q.checkPositions(firstGapEnd)
-	for _, n := range q.Nodes[1:] {
-		check(t, n.RestartGracefully(q.context()))
-	}
 	q.checkQuiet(firstGapEnd)
 
 	check(t, q.Recover(q.context(), survivor))

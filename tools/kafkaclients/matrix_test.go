@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/tapedeck/tapedeck/tools/released"
 )
 
 var (
@@ -35,12 +37,6 @@ var (
 	longFaults      = []string{"stop", "upgrade", "store", "kill", "rollback", "recover"}
 	longKafkaFaults = []string{"stop", "kill", "pause"}
 )
-
-// needHandshake0 are the clients that cannot log in at the releases 97a0b851 and 1a0b49ac.
-var needHandshake0 = []string{"kafka-python-2.0", "sarama-1.38"}
-
-// needVersion6 are the clients that cannot fall back to the classic group protocol.
-var needVersion6 = []string{"java-848", "confluent-848", "java-share", "confluent-share", "franz-go-share"}
 
 // matrix is a build of the command matrix and its clients.
 type matrix struct {
@@ -114,25 +110,14 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			runs[name] = slices.Concat(args, []string{"-kafka"}, clients)
 			continue
 		}
-		// The fault upgrade starts at the last release with constant leader epochs, and rollback at the first one
-		// that served Kafka clients.
-		old := "../../bin/tapedeck-v4"
-		if fault == "rollback" {
-			old = "../../bin/tapedeck-v3"
-		}
-		args = append(args, "-bin", "../../bin/tapedeck", "-old", old)
+		args = append(args, "-bin", "../../bin/tapedeck", "-old", "../../bin/tapedeck-"+released.Last().Name())
 		isSecured := round%2 == 1
 		if isSecured {
 			name += "-secured"
 			args = append(args, "-secured")
 		}
-		cannotStart := func(client string) bool {
-			startsAtRelease := fault == "upgrade" || fault == "rollback"
-			loginFails := isSecured && slices.Contains(needHandshake0, client)
-			lacksOffsets := fault == "recover" && strings.HasSuffix(client, "-share")
-			return lacksOffsets || startsAtRelease && (loginFails || slices.Contains(needVersion6, client))
-		}
-		if able := slices.DeleteFunc(slices.Clone(clients), cannotStart); len(able) > 0 {
+		lacksOffsets := func(client string) bool { return fault == "recover" && strings.HasSuffix(client, "-share") }
+		if able := slices.DeleteFunc(slices.Clone(clients), lacksOffsets); len(able) > 0 {
 			runs[name] = append(args, able...)
 		}
 	}

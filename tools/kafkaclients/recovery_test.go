@@ -70,7 +70,7 @@ func (d *disaster) manualSteps(prefix string) (commands []string) {
 
 func (d *disaster) cli() harness.CLI { return harness.NewCLI(d.Bin, d.survivors...) }
 
-// recoverMetadata takes the first step of release 0.5.0, which needs n1 to be stopped.
+// recoverMetadata runs `tapedeck node recover`, which needs n1 to be stopped.
 func (d *disaster) recoverMetadata() {
 	check(d.t, harness.NewCLI(d.Bin).RunAll(d.context(), "node recover --lost n2,n3 --yes --data "+d.survivors[0].Data))
 	check(d.t, d.survivors[0].Start(d.context()))

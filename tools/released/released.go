@@ -1,17 +1,15 @@
-// Package released lists the releases of Tapedeck and the names that each exposes outside
+// Package released lists the releases of Tapedeck, and the names that the last one exposes outside
 // its Go API and protobuf schema: command lines, routes, metrics and scenario commands.
 // Tests compare the current names with these lists, which needs no git history.
 //
 // releases.txt has one line per release: its cluster version N and its commit. The lists
-// in vN were recorded from that commit and must never be edited. Names may be added to
-// the product, but not removed or changed.
+// in vN were recorded from the last release's commit and must never be edited. Names may be
+// added to the product. removed.txt lists those that were removed on purpose.
 package released
 
 import (
 	"embed"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +23,10 @@ var lists embed.FS
 //go:embed releases.txt
 var releases string
 
-// Release is a commit that later commits must stay compatible with.
+//go:embed removed.txt
+var removed string
+
+// Release is a commit whose stored data every later commit must open.
 type Release struct {
 	Version uint32 // the highest cluster version that it supports
 	Commit  string
@@ -46,28 +47,22 @@ func All() (all []Release) {
 	return all
 }
 
-// List returns the distinct lines of the file NAME.txt of all releases.
-func List(t testing.TB, name string) (lines []string) {
-	t.Helper()
-	for _, r := range All() {
-		lines = append(lines, r.list(t, name)...)
-	}
-	if len(lines) == 0 {
-		t.Fatalf("no release has a list %q", name)
-	}
-	slices.Sort(lines)
-	return slices.Compact(lines)
+// Last returns the release whose programs and nodes must keep working with the current code.
+func Last() Release {
+	all := All()
+	return all[len(all)-1]
 }
 
-func (r Release) list(t testing.TB, name string) []string {
+// List returns the lines of the last release's file NAME.txt, without those in removed.txt.
+func List(t testing.TB, name string) []string {
 	t.Helper()
-	text, err := lists.ReadFile(r.Name() + "/" + name + ".txt")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // a later release introduced the list
-	} else if err != nil {
+	text, err := lists.ReadFile(Last().Name() + "/" + name + ".txt")
+	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Split(strings.TrimSpace(string(text)), "\n")
+	removals := strings.Split(removed, "\n")
+	isRemoved := func(line string) bool { return slices.Contains(removals, name+": "+line) }
+	return slices.DeleteFunc(strings.Split(strings.TrimSpace(string(text)), "\n"), isRemoved)
 }
 
 // Check fails the test for each line of the named list that is not in current.
@@ -93,16 +88,14 @@ func CheckCommandLine(t testing.TB, app *kong.Application) {
 	t.Helper()
 	current := describe(app.Node, app.Name)
 	record(t, app.Name, current)
-	for _, r := range All() {
-		list := r.list(t, app.Name)
-		for _, line := range current {
-			command, _, required := strings.Cut(line, requires)
-			if required && slices.Contains(list, command) && !slices.Contains(list, line) {
-				t.Errorf("%s, which the command of release %d did not", line, r.Version)
-			}
+	list := List(t, app.Name)
+	for _, line := range current {
+		command, _, required := strings.Cut(line, requires)
+		if required && slices.Contains(list, command) && !slices.Contains(list, line) {
+			t.Errorf("%s, which the released command did not", line)
 		}
 	}
-	for _, line := range List(t, app.Name) {
+	for _, line := range list {
 		if strings.Contains(line, requires) {
 			current = append(current, line) // dropping a requirement breaks no caller
 		}

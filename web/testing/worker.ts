@@ -1,5 +1,4 @@
 // A member or a publisher of tools/handlertest, like the Go program in its folder worker.
-// It also runs with the client of each release; see tools/release.sh.
 
 import { once } from "node:events";
 import { readFileSync, writeSync } from "node:fs";

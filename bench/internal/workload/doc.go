@@ -14,6 +14,6 @@
 // disk work toward the quota, which can pause a thread for 15 ms per period for up to a minute after
 // heavy writes.
 //
-// The directories bench and internal/testkit/harness are also compiled in the source tree of the latest release,
-// to measure that release's client. They may use only its API and dependencies.
+// The last release's own suite is the driver that measures its client. Request and its response must therefore stay
+// compatible with that release.
 package workload

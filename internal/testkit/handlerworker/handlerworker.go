@@ -1,5 +1,5 @@
 // Package handlerworker has what the Go workers of tools/handlertest share. That package explains their settings and
-// events. This one must also compile in the source tree of each release; see tools/release.sh.
+// events.
 package handlerworker
 
 import (

@@ -1,7 +1,6 @@
 // Package harness runs clusters of tapedeck processes on this machine, for tools/chaos and bench/suite.
 //
 // A Stage owns everything that it starts, until Close. On Linux the processes also end with this one.
-// The package must also compile in the source tree of the latest release; see tools/release.sh.
 package harness
 
 import (

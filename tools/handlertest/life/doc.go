@@ -13,7 +13,7 @@
 //	EVENT      deploy, kill, scale (one worker to ten and back), resubscribe (inside the process),
 //	           nodes (a rolling restart), pause (of the subscription), bad (a burst)
 //	JOBS       short, long
-//	SYSTEM     another binary, such as bin/tapedeck-v6, or kafka, which has no order and no pause
+//	SYSTEM     another binary, such as bin/tapedeck-v7, or kafka, which has no order and no pause
 //	TABLE      the file for the results (default: bin/life.json); TABLE.logs gets the timelines and the nodes' logs
 //	BASELINES  the tables to compare with (default: those of 0.6.0, 0.5.0 and Kafka 4.4 in ../testdata/life)
 //	SEED       fixes the traffic but not which worker gets a message, so a wait can differ between runs by a whole job

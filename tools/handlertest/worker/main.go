@@ -1,6 +1,6 @@
 // Command worker is a member or a publisher of package handlertest. web/testing/worker.ts does the same in TypeScript.
 //
-// It also compiles with the client of each release N, without the files sinceM.go for M > N; see tools/release.sh.
+// The workers of the last release are built from its own source, so the settings must stay compatible with them.
 package main
 
 import (
@@ -25,15 +25,6 @@ type settings struct {
 
 type event = handlerworker.Event
 
-// The files for later releases set these.
-var (
-	secure         = func(*client.Config, *settings) {}
-	options        []func(*settings) client.SubscriberOption
-	runBatch       func(context.Context, *client.Subscriber, *worker) error
-	messageContext = func(ctx context.Context, _ *client.Message) context.Context { return ctx }
-	shutdown       = func(_ *client.Subscriber, cancel func()) { cancel() }
-)
-
 type worker struct {
 	settings
 	calls atomic.Int64
@@ -46,7 +37,13 @@ func main() {
 
 func (w *worker) run(stopped context.Context) error {
 	cfg := client.Config{Addresses: w.Servers}
-	secure(&cfg, &w.settings)
+	if w.CA != "" {
+		cfg.TLSFiles.CA = w.CA
+		cfg.TokenSource = func(context.Context) (string, error) {
+			token, err := os.ReadFile(w.TokenFile)
+			return string(token), err
+		}
+	}
 	c, err := client.New(cfg)
 	if err != nil {
 		return err
@@ -60,22 +57,22 @@ func (w *worker) run(stopped context.Context) error {
 }
 
 func (w *worker) consume(stopped context.Context, c *client.Client) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	opts := []client.SubscriberOption{client.WithConcurrency(w.Concurrency)}
-	for _, option := range options {
-		opts = append(opts, option(&w.settings))
-	}
-	s, err := c.Subscribe(ctx, w.Topic+"/work", opts...)
+	ctx := context.Background()
+	s, err := c.Subscribe(ctx, w.Topic+"/work",
+		client.WithConcurrency(w.Concurrency),
+		client.WithContinueOnError(func(error) {}),
+		client.WithMaxExtension(time.Duration(w.MaxExtensionMs)*time.Millisecond))
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(stopped, func() { shutdown(s, cancel) })
+	// An outage can leave the last acks unconfirmed. Their messages then come again, which the test allows.
+	context.AfterFunc(stopped, func() { _ = s.Shutdown(ctx) })
 	event{Event: "subscribed"}.Print()
-	switch {
-	case w.Form == "batch" && runBatch != nil:
-		err = runBatch(ctx, s, w)
-	case w.Form == "loop":
+	switch w.Form {
+	case "batch":
+		const size = 3
+		err = s.RunBatch(ctx, size, func(ctx context.Context, ms []*client.Message) error { return w.handle(ctx, ms...) })
+	case "loop":
 		err = w.loop(ctx, s)
 	default:
 		err = s.Run(ctx, func(ctx context.Context, m *client.Message) error { return w.handle(ctx, m) })
@@ -91,7 +88,7 @@ func (w *worker) loop(ctx context.Context, s *client.Subscriber) error {
 		if err != nil {
 			return err
 		}
-		if err := w.handle(messageContext(ctx, m), m); err != nil {
+		if err := w.handle(m.Context(), m); err != nil {
 			m.Nack(0)
 		}
 	}

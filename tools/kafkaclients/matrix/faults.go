@@ -31,11 +31,11 @@ type fault struct {
 // faults are the values of FAULT in `make kafka-matrix`, with the seeds that select them:
 //
 //	stop, kill  1 and 7, 4 and 10  a node that leads partitions gets SIGTERM or SIGKILL, and stays down
-//	upgrade     2 and 8            a rolling upgrade from 0.4.0, a rollback, a second upgrade and its finalization;
-//	                               a node then stays down
+//	upgrade     2 and 8            a rolling upgrade from the last release, a rollback, a second upgrade and its
+//	                               finalization; a node then stays down
 //	store       3 and 9            the object store answers 503, while three of the clients read a live topic together
 //	                               with 225 evicted partitions
-//	rollback    5 and 11           a rolling upgrade from 0.3.0, and a rollback
+//	rollback    5 and 11           a rolling upgrade from the last release, and a rollback
 //	recover     6 and 12           two nodes are lost, and the third is recovered; one partition stays quiet: no group
 //	                               may read its committed records again, and a new group starts inside its gap
 //	pause       on request         a node is frozen, which adds a minute to the limit for progress
@@ -43,8 +43,8 @@ type fault struct {
 //
 // Each seed also has a run with 40 seconds of short faults. A long fault adds the Go client and a released
 // `tapedeck pub` and `sub`. During an upgrade, the limit for progress applies after each node's restart. Seeds 7 to 12
-// use TLS and a token; their upgrades leave out kafka-python 2.0 and Sarama 1.38, which cannot log in to the older
-// releases. KAFKA=1 runs stop, kill and pause on three Apache Kafka nodes. The old Python clients need Python 3.11.
+// use TLS and a token. KAFKA=1 runs stop, kill and pause on three Apache Kafka nodes.
+// The old Python clients need Python 3.11.
 var faults = map[string]fault{
 	"kill":     {inject: (*processRun).killNode, lateRoles: replays(1)},
 	"stop":     {inject: (*processRun).stopNode, lateRoles: replays(1)},

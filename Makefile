@@ -129,7 +129,7 @@ lint: ## run the pinned golangci-lint on the Go files added since release 0.1.0;
 
 compat: compat-api compat-schema compat-names ## fail if a program written against the last release would break
 
-compat-api: ## compare the public Go packages with the last release (apidiff)
+compat-api: ## compare the public Go packages with the last release (tools/apicheck)
 	sh tools/release.sh api
 
 compat-schema: ## compare the protobuf schema with the last release (buf breaking; needs npm)

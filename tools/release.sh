@@ -8,7 +8,6 @@
 #   release.sh api          fail if a public Go package changed incompatibly since the last release
 #   release.sh schema       the same for the protobuf schema (needs npm)
 set -eu
-module=github.com/tapedeck/tapedeck
 
 cd "$(dirname "$0")/.."
 root=$(pwd)
@@ -73,7 +72,8 @@ worker)
 	go build -C "$source" -buildvcs=false -o "$root/bin/handler-worker-v$version" ./tools/handlertest/worker
 	;;
 api)
-	API
+	extract_once "$version"
+	go run ./tools/apicheck "$source"
 	;;
 schema)
 	extract "$version"

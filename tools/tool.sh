@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints the path of a pinned development tool, and installs it first if needed.
-#   tool.sh golangci-lint | apidiff | versitygw | nfpm | rclone | helm | grpcurl
+#   tool.sh golangci-lint | versitygw | nfpm | rclone | helm | grpcurl
 # Tools are kept by version in $TAPEDECK_TOOLS (default: ~/.cache/tapedeck/tools),
 # so checkouts share them and their dependencies stay out of go.mod.
 set -eu
@@ -10,12 +10,11 @@ case ${1-} in
 golangci-lint) package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint version=v2.16.0 conda=golangci-lint ;;
 helm) package=helm.sh/helm/v4/cmd/helm version=v4.2.0 conda=kubernetes-helm ;;
 grpcurl) package=github.com/fullstorydev/grpcurl/cmd/grpcurl version=v1.9.3 conda=grpcurl ;;
-apidiff) package=golang.org/x/exp/cmd/apidiff version=v0.0.0-20261211212107-2c960c75c82f ;;
 versitygw) package=github.com/versity/versitygw/cmd/versitygw version=v1.12.0 ;;
 nfpm) package=github.com/goreleaser/nfpm/v2/cmd/nfpm version=v2.49.1 ;;
 rclone) package= version=$(awk '/rclone\/rclone v/ { print $NF }' "$(dirname "$0")/rclone/go.mod") ;;
 *)
-	echo "usage: tool.sh golangci-lint | apidiff | versitygw | nfpm | rclone | helm | grpcurl" >&2
+	echo "usage: tool.sh golangci-lint | versitygw | nfpm | rclone | helm | grpcurl" >&2
 	exit 2
 	;;
 esac

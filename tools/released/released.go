@@ -60,9 +60,13 @@ func List(t testing.TB, name string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	removals := strings.Split(removed, "\n")
-	isRemoved := func(line string) bool { return slices.Contains(removals, name+": "+line) }
+	isRemoved := func(line string) bool { return IsRemoved(name, line) }
 	return slices.DeleteFunc(strings.Split(strings.TrimSpace(string(text)), "\n"), isRemoved)
+}
+
+// IsRemoved reports whether removed.txt has a line of the named list.
+func IsRemoved(name, line string) bool {
+	return slices.Contains(strings.Split(removed, "\n"), name+": "+line)
 }
 
 // Check fails the test for each line of the named list that is not in current.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/tools/released"
+	"github.com/tapedeck/tapedeck/core/compat"
 )
 
 var (
@@ -110,7 +110,7 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			runs[name] = slices.Concat(args, []string{"-kafka"}, clients)
 			continue
 		}
-		args = append(args, "-bin", "../../bin/tapedeck", "-old", "../../bin/tapedeck-"+released.Last().Name())
+		args = append(args, "-bin", "../../bin/tapedeck", "-old", fmt.Sprint("../../bin/tapedeck-v", compat.Floor))
 		isSecured := round%2 == 1
 		if isSecured {
 			name += "-secured"

@@ -11,7 +11,7 @@ slow_computing=$(alternatives \
 	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
 	TestAFilmChangesNothing TestEachFaultHasAnEffect TestEngine TestSeeds TestSeededWorkloads \
-	TestTheModelRejectsFalseHistories TestWords)
+	TestTheModelRejectsFalseHistories TestWords TestRaise)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \
@@ -27,7 +27,7 @@ slow_tests="$slow_computing|$slow_processes"
 # make test skips these packages as a whole, because they take long to compile and run.
 # Tests of the test tools and benchmarks:
 slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
-	./tools/lint ./tools/mutate/...'
+	./tools/apicheck ./tools/lint ./tools/mutate/...'
 # Tests that run whole clusters:
 slow_packages="$slow_packages ./cmd/internal/apply ./node/live/pubsub ./node/live/internal/authtest
 	./node/live/internal/metrics ./node/live/internal/kafkaapi ./node/live/internal/pusher ./sim/apptest"
@@ -35,4 +35,4 @@ slow_packages="$slow_packages ./cmd/internal/apply ./node/live/pubsub ./node/liv
 # The tests with the build tag integration that only compute.
 integration_computing="TestIntegration($(alternatives \
 	BalancingSettles ChangeCosts ExampleModule FiveNodes LargeCatalog MacOS NewNodesEvenOutTheSharesWithFewBytes \
-	AgingByAYear AgingByTenTimesTheChurn TenIdleMinutes Wasm))"
+	AgingByAYear AgingByTenTimesTheChurn RaiseOfEveryCluster TenIdleMinutes Wasm))"

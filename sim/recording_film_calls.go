@@ -17,6 +17,9 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
+// The code in recording*.go samples packets, requests, elections and offsets for the run viewer.
+// A recording has a bounded size and does not affect the run.
+
 // mostNamed is how many groups, offsets or ranges a text names one by one.
 const mostNamed = 6
 

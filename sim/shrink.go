@@ -9,6 +9,8 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/workload"
 )
 
+// This file reduces a failing run to a smaller one with the same finding.
+
 // Size is what a run is made of, as far as shrinking it goes.
 type Size struct {
 	Clients, Operations, Faults, Nodes, Partitions, Commands int

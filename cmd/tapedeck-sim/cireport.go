@@ -13,6 +13,13 @@ import (
 	"github.com/tapedeck/tapedeck/sim"
 )
 
+// The code in cireport*.go writes the results of tapedeck-sim test and exec as JUnit XML and as JSON.
+//
+// Invariants:
+//   - A report of an earlier sweep never survives the start of another.
+//   - A sweep that has not passed never yields a report in which all cases pass.
+//   - The XML is well-formed, whatever bytes a test has printed.
+
 const (
 	// maxOutputBytes of a case's output are kept, for the first maxOutputs cases that have any.
 	maxOutputBytes = 64 << 10

@@ -10,6 +10,11 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// This file finds a page of the catalog's topics or subscriptions, at a cost that depends on the page and not on
+// the size of the catalog. It keeps a sorted index for each order, and renews that when the catalog's list has changed.
+//
+// The caller passes the list as the catalog has returned it. The catalog never changes such a list or its items.
+
 // maxIndexes bounds the orders of one list. The product has fewer.
 const maxIndexes = 16
 

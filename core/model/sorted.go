@@ -2,6 +2,9 @@ package model
 
 import "slices"
 
+// This file changes sorted slices in place. It finds elements by binary search and moves the
+// others as blocks, so a change neither allocates nor visits them.
+
 // PutSorted inserts v, or replaces the element that has its key.
 func PutSorted[T, K any](list []T, v T, key K, compare func(T, K) int) []T {
 	i, found := slices.BinarySearchFunc(list, key, compare)

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/tapedeck/tapedeck/core/group"
@@ -167,6 +166,3 @@ func (r *Replica) handTo(to model.ReplicaID, least uint64, passed probe.Point) b
 	}
 	return ready
 }
-
-// IsVoteRequest says that a message asks for a vote that binds.
-func IsVoteRequest(m *pb.Message) bool { return m.GetType() == pb.MsgVote }

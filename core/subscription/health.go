@@ -141,16 +141,6 @@ func (m *Machine) Each(f func(id model.SubscriptionID, v View)) {
 	}
 }
 
-// AppendCursors appends a subscription's cursors by partition, or nothing if this replica does not know it.
-func (m *Machine) AppendCursors(to []model.Offset, id model.SubscriptionID) []model.Offset {
-	if s := m.state.Subscription(id); s != nil {
-		for i := range s.Partitions() {
-			to = append(to, s.Partitions()[i].Cursor())
-		}
-	}
-	return to
-}
-
 // held counts the pulls that wait for something to get; none where this replica does not lead.
 func (m *Machine) held(id model.SubscriptionID) (n int) {
 	if m.lead == nil || m.lead.subscriptions[id] == nil {

@@ -6,6 +6,9 @@ import (
 	"connectrpc.com/connect/v2"
 )
 
+// This file tells a server's error response from a failure to get a response.
+// A call without a response may have taken effect.
+
 // FromServer returns the error response that err holds, if any.
 //
 // Connect also derives errors from an HTTP response that is incomplete or of another protocol, and those

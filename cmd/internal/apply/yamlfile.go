@@ -10,6 +10,11 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// This file parses the YAML files of the command line into syntax trees, and locates their mistakes.
+//
+// Callers take values from the nodes as they were typed, so the rules for types, in which YAML 1.1 and 1.2 differ,
+// do not apply.
+
 // version12 matches the directive, which the library refuses, and the start of its document.
 var version12 = regexp.MustCompile(`(?m)^(%YAML[ \t]+1\.)2(\s(?:\s|#.*\n|%.*\n)*---)`)
 

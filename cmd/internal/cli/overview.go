@@ -7,6 +7,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
+// This file arranges the help of tapedeck and tapedeck-sim: examples, and commands and flags in groups.
+
 // CommandGroup is a heading with the names of its top-level commands.
 type CommandGroup struct {
 	Title    string

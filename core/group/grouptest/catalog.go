@@ -48,12 +48,6 @@ func (c *Catalog) PutSubscription(s *model.Subscription) { c.V++; c.subs[s.Ref()
 // DeleteSubscription removes a subscription.
 func (c *Catalog) DeleteSubscription(ref string) { c.V++; delete(c.subs, ref) }
 
-// PutGroup adds or replaces a group.
-func (c *Catalog) PutGroup(g *model.Group) { c.V++; c.groups[g.ID] = g }
-
-// PutNode adds or replaces a node.
-func (c *Catalog) PutNode(n *model.Node) { c.V++; c.nodes[n.ID] = n }
-
 // Version implements model.Catalog.
 func (c *Catalog) Version() uint64 { return c.V }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 )
 
+// The code in history*.go records client requests and responses for the checker.
+
 // Recorder records calls with package callhistory, under the clocks and options of a World.
 type Recorder struct {
 	replicas map[string]uint32 // by topic

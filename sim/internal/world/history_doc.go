@@ -1,3 +1,0 @@
-package world
-
-// The code in history*.go records client requests and responses for the checker.

@@ -42,8 +42,8 @@ type LoadMessage struct {
 	due time.Duration // since epoch
 }
 
-// Latency returns the time since the message was due. Call it before Done.
-func (m *LoadMessage) Latency() time.Duration { return time.Since(epoch) - m.due }
+// latency returns the time since the message was due. Call it before Done.
+func (m *LoadMessage) latency() time.Duration { return time.Since(epoch) - m.due }
 
 // LoadConfig describes a publisher.
 type LoadConfig struct {

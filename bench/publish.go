@@ -146,7 +146,7 @@ type slot struct {
 
 // note counts a message's result and frees its slot.
 func (g *generator) note(rec *recorder, m *LoadMessage, r client.Result, err error) {
-	took := m.Latency()
+	took := m.latency()
 	rec.mu.Lock()
 	t := rec.now
 	if err != nil {

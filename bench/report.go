@@ -30,10 +30,10 @@ type Machine struct {
 }
 
 // NewReport begins one.
-func NewReport() *Report { return &Report{Began: time.Now().UTC(), Machine: ThisMachine()} }
+func NewReport() *Report { return &Report{Began: time.Now().UTC(), Machine: thisMachine()} }
 
-// ThisMachine describes the machine.
-func ThisMachine() Machine {
+// thisMachine describes the machine.
+func thisMachine() Machine {
 	return Machine{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version(),
 		CPU: cpuModel(), Load: loadAverage(),

@@ -21,21 +21,21 @@ const slowSource = time.Second
 // maxHeaderBytes is the nodes' limit on all headers. Beyond it, a node cannot say what is wrong with a token.
 const maxHeaderBytes = 32 << 10
 
-// BearerSource returns a token.
-type BearerSource func(context.Context) (string, error)
+// bearerSource returns a token.
+type bearerSource func(context.Context) (string, error)
 
-// BearerToken is safe for concurrent use. A nil *Token means that the client has none.
-type BearerToken struct {
-	source         BearerSource // nil: the token never changes
+// bearerToken is safe for concurrent use. A nil *Token means that the client has none.
+type bearerToken struct {
+	source         bearerSource // nil: the token never changes
 	allowPlaintext bool
 	refreshing     chan struct{}             // a semaphore, so that an older token cannot replace a newer one
 	calledAt       atomic.Pointer[time.Time] // when the running call of source began; nil: none runs
 	header         atomic.Pointer[string]
 }
 
-// NewBearerSource returns a token from at most one of a fixed value, a file and a source, or nil if none is given.
-func NewBearerSource(fixed, file string, source BearerSource, allowPlaintext bool) (*BearerToken, error) {
-	t := &BearerToken{source: source, allowPlaintext: allowPlaintext, refreshing: make(chan struct{}, 1)}
+// newBearerSource returns a token from at most one of a fixed value, a file and a source, or nil if none is given.
+func newBearerSource(fixed, file string, source bearerSource, allowPlaintext bool) (*bearerToken, error) {
+	t := &bearerToken{source: source, allowPlaintext: allowPlaintext, refreshing: make(chan struct{}, 1)}
 	t.header.Store(new(string))
 	switch {
 	case fixed != "" && file != "", fixed+file != "" && source != nil:
@@ -52,7 +52,7 @@ func NewBearerSource(fixed, file string, source BearerSource, allowPlaintext boo
 	return t, nil
 }
 
-func (t *BearerToken) set(token string) error {
+func (t *bearerToken) set(token string) error {
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("the token is empty, or contains spaces or characters other than ASCII")
@@ -66,7 +66,7 @@ func (t *BearerToken) set(token string) error {
 
 // Refresh gets the token from its source and returns the Authorization header. While another call
 // of the source is slow, it returns the previous header, unless a node has rejected that one.
-func (t *BearerToken) Refresh(ctx context.Context, rejected string) (string, error) {
+func (t *bearerToken) Refresh(ctx context.Context, rejected string) (string, error) {
 	if t == nil {
 		return "", nil
 	}
@@ -85,7 +85,7 @@ func (t *BearerToken) Refresh(ctx context.Context, rejected string) (string, err
 		}
 		select {
 		case t.refreshing <- struct{}{}:
-			return CallUser(ctx, "TokenSource", func() (string, error) { return t.callSource(ctx) }, func(string) {})
+			return callUser(ctx, "TokenSource", func() (string, error) { return t.callSource(ctx) }, func(string) {})
 		case <-time.After(patience):
 		case <-ctx.Done():
 			return "", ctx.Err()
@@ -94,7 +94,7 @@ func (t *BearerToken) Refresh(ctx context.Context, rejected string) (string, err
 }
 
 // callSource releases the semaphore, which its caller has acquired.
-func (t *BearerToken) callSource(ctx context.Context) (string, error) {
+func (t *bearerToken) callSource(ctx context.Context) (string, error) {
 	t.calledAt.Store(new(time.Now()))
 	defer func() {
 		t.calledAt.Store(nil)
@@ -109,7 +109,7 @@ func (t *BearerToken) callSource(ctx context.Context) (string, error) {
 
 // HeaderFor returns a function that gives the current Authorization header for a base URL. It
 // returns an error if the token would cross a network unencrypted.
-func (t *BearerToken) HeaderFor(base string) (func() string, error) {
+func (t *bearerToken) HeaderFor(base string) (func() string, error) {
 	u, err := url.Parse(base)
 	if t == nil || err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (t *BearerToken) HeaderFor(base string) (func() string, error) {
 
 // fileSource reads a file at most once per second. It keeps the last token while the file is being
 // replaced, and reads a pipe only once.
-func fileSource(path string) BearerSource {
+func fileSource(path string) bearerSource {
 	var token string
 	var read time.Time
 	return func(context.Context) (string, error) {

@@ -11,7 +11,7 @@ import (
 func TestSourceIsCalledAgainAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("the issuer is down")
-		token, err := NewBearerSource("", "", func(context.Context) (string, error) { return "second", failure }, false)
+		token, err := newBearerSource("", "", func(context.Context) (string, error) { return "second", failure }, false)
 		if err != nil {
 			t.Fatal(err)
 		}

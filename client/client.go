@@ -57,7 +57,7 @@ type Config struct {
 	TokenSource func(context.Context) (string, error)
 	// AllowPlaintextToken permits sending the token without TLS to an address other than loopback.
 	AllowPlaintextToken bool
-	token               *BearerToken // made by New
+	token               *bearerToken // made by New
 	// Dial opens the connections to nodes, for example through a tunnel. The default is TCP.
 	// The connections must support deadlines.
 	// It cannot be combined with HTTP, whose transport does its own dialing.
@@ -87,11 +87,11 @@ type Client struct {
 
 // New makes a client. It does not connect yet.
 func New(cfg Config) (*Client, error) {
-	cluster, err := NewClusterIdentity(cfg.ClusterID)
+	cluster, err := newClusterIdentity(cfg.ClusterID)
 	if err != nil {
 		return nil, &Error{Code: connect.CodeInvalidArgument, Field: "ClusterID", Message: err.Error()}
 	}
-	if cfg.token, err = NewBearerSource(cfg.Token, cfg.TokenFile, cfg.TokenSource, cfg.AllowPlaintextToken); err != nil {
+	if cfg.token, err = newBearerSource(cfg.Token, cfg.TokenFile, cfg.TokenSource, cfg.AllowPlaintextToken); err != nil {
 		return nil, invalidToken(err)
 	}
 	return newClientOf(cfg, cluster, nil)
@@ -99,7 +99,7 @@ func New(cfg Config) (*Client, error) {
 
 // newClientOf makes a client of a cluster. configured lists the base URLs that the
 // user gave; nil means cfg.Addresses.
-func newClientOf(cfg Config, cluster *ClusterIdentity, configured []string) (*Client, error) {
+func newClientOf(cfg Config, cluster *clusterIdentity, configured []string) (*Client, error) {
 	if cfg.CallTimeout <= 0 {
 		cfg.CallTimeout = 10 * time.Second
 	}

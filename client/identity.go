@@ -65,7 +65,7 @@ func (c *Client) Direct(address string) (*Client, error) {
 // classifyIdentity treats a node that failed the identity check as unreachable,
 // so that the call continues at the next address.
 func (e *Error) classifyIdentity() {
-	if refusal, ok := errors.AsType[*IdentityError](e.cause); ok {
+	if refusal, ok := errors.AsType[*identityError](e.cause); ok {
 		e.Code, e.Reason, e.Message = connect.CodeUnavailable, ReasonNotSent, refusal.Message
 		e.unverified = !refusal.Mismatch
 	} else if e.Reason == ReasonWrongCluster {
@@ -76,7 +76,7 @@ func (e *Error) classifyIdentity() {
 // wrongCluster returns a final error if all configured addresses lead to other
 // clusters. Otherwise it returns nil, because the right cluster may come back.
 func (n *nodes) wrongCluster() *Error {
-	var mismatch *IdentityError
+	var mismatch *identityError
 	for _, seed := range n.seeds {
 		if mismatch = seed.endpoint.Mismatch(); mismatch == nil {
 			return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// IdentityError reports that an address was not used.
-type IdentityError struct {
+// identityError reports that an address was not used.
+type identityError struct {
 	// Mismatch is true if the node is in another cluster, and false if its
 	// cluster cannot be determined at the moment.
 	Mismatch bool
@@ -19,10 +19,10 @@ type IdentityError struct {
 }
 
 // Error implements error.
-func (e *IdentityError) Error() string { return e.Message }
+func (e *identityError) Error() string { return e.Message }
 
-// ClusterIdentity is the identity of a client's cluster. It is safe for concurrent use.
-type ClusterIdentity struct {
+// clusterIdentity is the identity of a client's cluster. It is safe for concurrent use.
+type clusterIdentity struct {
 	pinned bool // id comes from the configuration
 
 	mu sync.RWMutex
@@ -31,10 +31,10 @@ type ClusterIdentity struct {
 	recovery uint64 // the highest model.RecoveryHeader
 }
 
-// NewClusterIdentity returns the cluster with the given id. If id is empty, the first
+// newClusterIdentity returns the cluster with the given id. If id is empty, the first
 // configured address that responds decides.
-func NewClusterIdentity(id string) (*ClusterIdentity, error) {
-	c := &ClusterIdentity{pinned: id != ""}
+func newClusterIdentity(id string) (*clusterIdentity, error) {
+	c := &clusterIdentity{pinned: id != ""}
 	if c.pinned {
 		number, err := strconv.ParseUint(id, 16, 64)
 		if c.id = model.FormatClusterID(number); err != nil || len(id) != len(c.id) {
@@ -45,7 +45,7 @@ func NewClusterIdentity(id string) (*ClusterIdentity, error) {
 }
 
 // ID returns the cluster id, or "" while it is unknown.
-func (c *ClusterIdentity) ID() string {
+func (c *clusterIdentity) ID() string {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.id
@@ -63,11 +63,11 @@ type report struct {
 func (r report) empty() bool { return r.id == "" }
 
 // admit decides whether the node at address may get requests, and learns from its report.
-func (c *ClusterIdentity) admit(address string, configured bool, r report) *IdentityError {
+func (c *clusterIdentity) admit(address string, configured bool, r report) *identityError {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	refuse := func(mismatch bool, format string, args ...any) *IdentityError {
-		return &IdentityError{Mismatch: mismatch, Message: address + " " + fmt.Sprintf(format, args...)}
+	refuse := func(mismatch bool, format string, args ...any) *identityError {
+		return &identityError{Mismatch: mismatch, Message: address + " " + fmt.Sprintf(format, args...)}
 	}
 	undecided := c.id == ""
 	switch {

@@ -45,9 +45,9 @@ const (
 // clientVersion is shown in the member list of a subscription.
 const clientVersion = "tapedeck-go/" + release.Number
 
-// IdentityEndpoint guards the requests to one address. It is safe for concurrent use.
-type IdentityEndpoint struct {
-	cluster    *ClusterIdentity
+// identityEndpoint guards the requests to one address. It is safe for concurrent use.
+type identityEndpoint struct {
+	cluster    *clusterIdentity
 	base, host string
 	configured bool
 	http       *http.Client
@@ -57,13 +57,13 @@ type IdentityEndpoint struct {
 	authorization func() string
 
 	mu           sync.Mutex
-	refusal      *IdentityError // the result of the last check
+	refusal      *identityError // the result of the last check
 	unjoined     bool           // the node had no cluster at the last check
 	lastResponse time.Time
 }
 
-// IdentityOptions configure an Endpoint.
-type IdentityOptions struct {
+// identityOptions configure an Endpoint.
+type identityOptions struct {
 	// Configured means that the user gave the address.
 	Configured bool
 	// HTTP sends the requests.
@@ -76,8 +76,8 @@ type IdentityOptions struct {
 }
 
 // Endpoint returns a guard for the node at a base URL.
-func (c *ClusterIdentity) Endpoint(base string, o IdentityOptions) *IdentityEndpoint {
-	e := &IdentityEndpoint{cluster: c, base: base, configured: o.Configured, http: o.HTTP, authorization: o.Authorization}
+func (c *clusterIdentity) Endpoint(base string, o identityOptions) *identityEndpoint {
+	e := &identityEndpoint{cluster: c, base: base, configured: o.Configured, http: o.HTTP, authorization: o.Authorization}
 	u, err := url.Parse(base)
 	if err != nil {
 		return e // every request reports the error
@@ -101,7 +101,7 @@ func (c *ClusterIdentity) Endpoint(base string, o IdentityOptions) *IdentityEndp
 }
 
 // Header returns the headers that authenticate a request and make a node check the cluster id.
-func (e *IdentityEndpoint) Header() http.Header {
+func (e *identityEndpoint) Header() http.Header {
 	header := http.Header{clientinfo.Header: {clientVersion}}
 	if id := e.cluster.ID(); id != "" {
 		header.Set(model.ClusterIDHeader, id)
@@ -111,18 +111,18 @@ func (e *IdentityEndpoint) Header() http.Header {
 	return header
 }
 
-func (e *IdentityEndpoint) authorize(header http.Header) {
+func (e *identityEndpoint) authorize(header http.Header) {
 	if e.authorization != nil {
 		header.Set("Authorization", e.authorization())
 	}
 }
 
 // Dials reports whether the endpoint opens its connections itself.
-func (e *IdentityEndpoint) Dials() bool { return e.dial != nil }
+func (e *identityEndpoint) Dials() bool { return e.dial != nil }
 
 // Dial opens an HTTP/1.1 connection and checks the node on that same connection.
 // It requires Dials.
-func (e *IdentityEndpoint) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (e *identityEndpoint) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := e.dial(ctx, network, address)
 	if err != nil {
 		_ = e.record(report{opaque: true}, nil) // an earlier refusal is out of date
@@ -149,7 +149,7 @@ func (e *IdentityEndpoint) Dial(ctx context.Context, network, address string) (n
 }
 
 // Do sends a request with the cluster id. It implements connecthttp.HTTPClient.
-func (e *IdentityEndpoint) Do(req *http.Request) (*http.Response, error) {
+func (e *identityEndpoint) Do(req *http.Request) (*http.Response, error) {
 	want := e.cluster.ID()
 	if want != "" {
 		req.Header.Set(model.ClusterIDHeader, want)
@@ -179,7 +179,7 @@ func (e *IdentityEndpoint) Do(req *http.Request) (*http.Response, error) {
 }
 
 // record stores the result of a check and returns it.
-func (e *IdentityEndpoint) record(r report, refusal *IdentityError) error {
+func (e *identityEndpoint) record(r report, refusal *identityError) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.refusal, e.unjoined, e.lastResponse = refusal, r.empty() && !r.opaque, time.Now()
@@ -190,7 +190,7 @@ func (e *IdentityEndpoint) record(r report, refusal *IdentityError) error {
 }
 
 // Mismatch returns the last check's error if it found another cluster, or else nil.
-func (e *IdentityEndpoint) Mismatch() *IdentityError {
+func (e *identityEndpoint) Mismatch() *identityError {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.refusal == nil || !e.refusal.Mismatch {
@@ -200,14 +200,14 @@ func (e *IdentityEndpoint) Mismatch() *IdentityError {
 }
 
 // CloseIdleConnections closes the HTTP connections that have no request.
-func (e *IdentityEndpoint) CloseIdleConnections() { e.http.CloseIdleConnections() }
+func (e *identityEndpoint) CloseIdleConnections() { e.http.CloseIdleConnections() }
 
 // Guard returns a transport that probes the node before a call whenever the check
 // in Dial is not enough. next must use Do or Dial.
-func (e *IdentityEndpoint) Guard(next connect.Transport) connect.Transport { return guard{e, next} }
+func (e *identityEndpoint) Guard(next connect.Transport) connect.Transport { return guard{e, next} }
 
 type guard struct {
-	endpoint *IdentityEndpoint
+	endpoint *identityEndpoint
 	next     connect.Transport
 }
 

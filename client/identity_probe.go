@@ -25,20 +25,20 @@ const (
 )
 
 // probe asks the node for its identity and returns an error unless it may get requests.
-func (e *IdentityEndpoint) probe(ctx context.Context, via *http.Client) error {
+func (e *identityEndpoint) probe(ctx context.Context, via *http.Client) error {
 	status, r, err := e.requestReport(ctx, via)
 	if err != nil {
 		return err
 	}
 	if r.id == "" && (status == http.StatusTooManyRequests || status >= http.StatusBadGateway) {
-		return e.record(r, &IdentityError{Message: fmt.Sprintf("%s is unavailable (HTTP %d)", e.host, status)})
+		return e.record(r, &identityError{Message: fmt.Sprintf("%s is unavailable (HTTP %d)", e.host, status)})
 	}
 	refusal := e.cluster.admit(e.host, e.configured, r)
 	e.cluster.noteRecovery(r.header)
 	return e.record(r, refusal)
 }
 
-func (e *IdentityEndpoint) requestReport(ctx context.Context, via *http.Client) (status int, r report, err error) {
+func (e *identityEndpoint) requestReport(ctx context.Context, via *http.Client) (status int, r report, err error) {
 	body, err := proto.Marshal(&tapedeckv1.GetClusterRequest{IdentityOnly: true})
 	if err != nil {
 		return 0, r, err

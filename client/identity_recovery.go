@@ -8,7 +8,7 @@ import (
 )
 
 // noteRecovery learns the last recovery from a response's headers, unless it is from another cluster.
-func (c *ClusterIdentity) noteRecovery(response http.Header) {
+func (c *clusterIdentity) noteRecovery(response http.Header) {
 	text := response.Get(model.RecoveryHeader)
 	if text == "" {
 		return
@@ -22,7 +22,7 @@ func (c *ClusterIdentity) noteRecovery(response http.Header) {
 }
 
 // requireRecovery makes the nodes that a recovery has left behind reject a request.
-func (c *ClusterIdentity) requireRecovery(request http.Header) {
+func (c *clusterIdentity) requireRecovery(request http.Header) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if c.recovery > 0 {

@@ -8,11 +8,11 @@ import (
 )
 
 func TestRequestsCarryTheHighestRecoveryOfTheirCluster(t *testing.T) {
-	cluster, err := NewClusterIdentity(idA)
+	cluster, err := newClusterIdentity(idA)
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpoint := cluster.Endpoint("http://n1", IdentityOptions{HTTP: &http.Client{}})
+	endpoint := cluster.Endpoint("http://n1", identityOptions{HTTP: &http.Client{}})
 	for _, step := range []struct{ id, recovery, want string }{
 		{idA, "", ""}, {idB, "9", ""}, {idA, "x", ""}, {idA, "7", "7"}, {idA, "5", "7"}, {idA, "", "7"},
 	} {

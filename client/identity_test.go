@@ -29,7 +29,7 @@ func TestAdmit(t *testing.T) {
 		"pinned, restrictive proxy":  {idA, opaque, opaque, true, "unknown"},
 		"pinned, refusal is ignored": {idA, report{id: idB}, report{id: idB}, true, "mismatch"},
 	} {
-		cluster, err := NewClusterIdentity(c.pin)
+		cluster, err := newClusterIdentity(c.pin)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,12 +56,12 @@ func TestProxySwitchesToAnotherCluster(t *testing.T) {
 		}))
 		t.Cleanup(proxy.Close)
 		proxy.Config.SetKeepAlivesEnabled(keepAlive)
-		cluster, err := NewClusterIdentity("")
+		cluster, err := newClusterIdentity("")
 		if err != nil {
 			t.Fatal(err)
 		}
 		endpoint := cluster.Endpoint(proxy.URL,
-			IdentityOptions{Configured: true, HTTP: &http.Client{Transport: http.DefaultTransport}, OwnTransport: true})
+			identityOptions{Configured: true, HTTP: &http.Client{Transport: http.DefaultTransport}, OwnTransport: true})
 		for _, id := range []string{idA, idB, idA} {
 			backend.Store(&id)
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, proxy.URL, nil)
@@ -72,7 +72,7 @@ func TestProxySwitchesToAnotherCluster(t *testing.T) {
 			if err == nil {
 				_ = res.Body.Close()
 			}
-			var refusal *IdentityError
+			var refusal *identityError
 			if id == idA && err != nil || id == idB && !errors.As(err, &refusal) {
 				t.Errorf("keep-alive %v, cluster %s: %v", keepAlive, id, err)
 			}

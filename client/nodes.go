@@ -63,7 +63,7 @@ type node struct {
 	tail           tapedeckv1connect.TailServiceClient
 	delivery       tapedeckv1connect.DeliveryServiceClient
 
-	endpoint *IdentityEndpoint
+	endpoint *identityEndpoint
 	insecure error // why the token must not be sent here
 
 	// Guarded by nodes.mu:
@@ -83,8 +83,8 @@ type nodes struct {
 	scheme string
 	shut   bool // only seeds are asked, never leaders directly
 
-	token      *BearerToken
-	cluster    *ClusterIdentity
+	token      *bearerToken
+	cluster    *clusterIdentity
 	configured []string // base URLs that the user gave
 	ownHTTP    bool     // http is defaultHTTP
 	wrap       clientinfo.TransportWrapper
@@ -105,11 +105,11 @@ type partitionKey struct {
 	partition uint32
 }
 
-func newNodes(cfg Config, cluster *ClusterIdentity, configured []string) (*nodes, error) {
+func newNodes(cfg Config, cluster *clusterIdentity, configured []string) (*nodes, error) {
 	if len(cfg.Addresses) == 0 {
 		return nil, fmt.Errorf("no address: specify at least one node, such as http://127.0.0.1:7070")
 	}
-	n := &nodes{http: UserHTTP(cfg.HTTP), shut: cfg.NoDirect, token: cfg.token,
+	n := &nodes{http: userHTTP(cfg.HTTP), shut: cfg.NoDirect, token: cfg.token,
 		known: map[string]*node{}, leaders: map[partitionKey]*node{}, nearest: map[memberKey]*node{},
 		cluster: cluster, configured: configured, wrap: cfg.wrap}
 	if n.ownHTTP = n.http == nil; n.ownHTTP {
@@ -174,7 +174,7 @@ func (cfg Config) dial(ctx context.Context, network, address string) (net.Conn, 
 func defaultHTTP(cfg Config) *http.Client {
 	dial := cfg.dial
 	if cfg.Dial != nil {
-		dial = DialUser("Config.Dial", dial)
+		dial = dialUser("Config.Dial", dial)
 	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -196,7 +196,7 @@ func (n *nodes) at(base string) *node {
 		return known
 	}
 	authorization, insecure := n.token.HeaderFor(base)
-	endpoint := n.cluster.Endpoint(base, IdentityOptions{
+	endpoint := n.cluster.Endpoint(base, identityOptions{
 		Configured: slices.Contains(n.configured, base), HTTP: n.http, OwnTransport: n.ownHTTP, Authorization: authorization,
 	})
 	plain := connecthttp.NewTransport(progressReporter{proxyFilter{endpoint}}, base,

@@ -30,7 +30,7 @@ func (cfg Config) applyTLS(client *http.Client) (err error) {
 		return &Error{Code: connect.CodeInvalidArgument, Field: "TLSFiles", Message: "TLS: " + err.Error(), cause: err}
 	}
 	if cfg.TLS != nil { // its callbacks run during the handshake
-		transport.DialTLSContext = DialUser("Config.TLS", transport.DialTLSContext)
+		transport.DialTLSContext = dialUser("Config.TLS", transport.DialTLSContext)
 	}
 	return nil
 }

@@ -9,9 +9,9 @@ import (
 
 // This file runs the functions of a client's configuration, which may ignore their context or panic.
 
-// CallUser calls f in a new goroutine and waits for it until ctx ends. A panic of f becomes an error that
+// callUser calls f in a new goroutine and waits for it until ctx ends. A panic of f becomes an error that
 // starts with name. If f succeeds after Run has returned, discard gets its result.
-func CallUser[T any](ctx context.Context, name string, f func() (T, error), discard func(T)) (T, error) {
+func callUser[T any](ctx context.Context, name string, f func() (T, error), discard func(T)) (T, error) {
 	type outcome struct {
 		value T
 		err   error
@@ -44,17 +44,17 @@ func CallUser[T any](ctx context.Context, name string, f func() (T, error), disc
 	}
 }
 
-// UserDialFunc opens a connection.
-type UserDialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+// userDialFunc opens a connection.
+type userDialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// DialUser guards dial with Run. If dial does not return, the error is a dial error of package net.
-func DialUser(name string, dial UserDialFunc) UserDialFunc {
+// dialUser guards dial with Run. If dial does not return, the error is a dial error of package net.
+func dialUser(name string, dial userDialFunc) userDialFunc {
 	type outcome struct {
 		conn net.Conn
 		err  error
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		out, err := CallUser(ctx, name, func() (outcome, error) {
+		out, err := callUser(ctx, name, func() (outcome, error) {
 			conn, err := dial(ctx, network, address)
 			return outcome{conn, err}, nil
 		}, func(late outcome) {
@@ -69,8 +69,8 @@ func DialUser(name string, dial UserDialFunc) UserDialFunc {
 	}
 }
 
-// UserHTTP returns a client like c whose transport is guarded with Run.
-func UserHTTP(c *http.Client) *http.Client {
+// userHTTP returns a client like c whose transport is guarded with Run.
+func userHTTP(c *http.Client) *http.Client {
 	if c == nil || c.Transport == nil {
 		return c
 	}
@@ -84,7 +84,7 @@ type transport struct{ next http.RoundTripper }
 // RoundTrip implements http.RoundTripper.
 func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	send := func() (*http.Response, error) { return t.next.RoundTrip(req) }
-	return CallUser(req.Context(), "Config.HTTP", send, func(late *http.Response) {
+	return callUser(req.Context(), "Config.HTTP", send, func(late *http.Response) {
 		if late != nil && late.Body != nil {
 			_ = late.Body.Close()
 		}

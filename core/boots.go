@@ -28,12 +28,12 @@ const (
 	// saveStep is how many records a journal grows by before it is worth one: what
 	// is written because of others' such records must not bring about more of them.
 	saveStep = 64
-	// MaxUnused bounds how many folders are remembered beside those in use.
-	MaxUnused = 64
+	// maxUnused bounds how many folders are remembered beside those in use.
+	maxUnused = 64
 )
 
-// Life is the most that is known of a data folder.
-type Life struct {
+// life is the most that is known of a data folder.
+type life struct {
 	disk    model.DiskID
 	boot    uint64
 	durable uint64 // sequence of a journal record that it said is durable
@@ -41,7 +41,7 @@ type Life struct {
 }
 
 // Code implements wire.Coder.
-func (l *Life) Code(c *wire.Codec) {
+func (l *life) Code(c *wire.Codec) {
 	wire.Uint(c, &l.disk)
 	wire.Uint(c, &l.boot)
 	wire.Uint(c, &l.durable)
@@ -50,20 +50,20 @@ func (l *Life) Code(c *wire.Codec) {
 	}
 }
 
-// Lives are sorted by disk.
-type Lives []Life
+// lives are sorted by disk.
+type lives []life
 
 // Code implements wire.Coder.
-func (ls *Lives) Code(c *wire.Codec) {
-	wire.Slice(c, (*[]Life)(ls), func(c *wire.Codec, l *Life) { l.Code(c) })
+func (ls *lives) Code(c *wire.Codec) {
+	wire.Slice(c, (*[]life)(ls), func(c *wire.Codec, l *life) { l.Code(c) })
 }
 
-func (ls Lives) search(d model.DiskID) (int, bool) {
-	return slices.BinarySearchFunc(ls, d, func(l Life, d model.DiskID) int { return cmp.Compare(l.disk, d) })
+func (ls lives) search(d model.DiskID) (int, bool) {
+	return slices.BinarySearchFunc(ls, d, func(l life, d model.DiskID) int { return cmp.Compare(l.disk, d) })
 }
 
 // Find returns what is known of a folder, or nil.
-func (ls Lives) Find(d model.DiskID) *Life {
+func (ls lives) Find(d model.DiskID) *life {
 	if i, ok := ls.search(d); ok {
 		return &ls[i]
 	}
@@ -72,32 +72,32 @@ func (ls Lives) Find(d model.DiskID) *Life {
 
 // Beats says that a life that began with the given journal cannot follow this one, which may be nil:
 // it is an earlier life of the folder, or that of an old copy.
-func (l *Life) Beats(inc model.Incarnation, base uint64) bool {
+func (l *life) Beats(inc model.Incarnation, base uint64) bool {
 	if l == nil || inc.Disk != l.disk || inc.Boot == l.boot {
 		return false
 	}
 	return inc.Starts() <= model.Incarnation{Boot: l.boot}.Starts() || base < l.durable
 }
 
-func (l *Life) String() string {
+func (l *life) String() string {
 	return fmt.Sprintf("boot %d with %d journal records", model.Incarnation{Boot: l.boot}.Starts(), l.durable)
 }
 
 // Add makes room for a folder that is not known yet.
-func (ls *Lives) Add(d model.DiskID) *Life {
+func (ls *lives) Add(d model.DiskID) *life {
 	i, _ := ls.search(d)
-	*ls = slices.Insert(*ls, i, Life{disk: d})
+	*ls = slices.Insert(*ls, i, life{disk: d})
 	return &(*ls)[i]
 }
 
-// Retain forgets all other folders.
-func (ls *Lives) Retain(inUse map[model.DiskID]bool) {
-	*ls = slices.DeleteFunc(*ls, func(l Life) bool { return !inUse[l.disk] })
+// retain forgets all other folders.
+func (ls *lives) retain(inUse map[model.DiskID]bool) {
+	*ls = slices.DeleteFunc(*ls, func(l life) bool { return !inUse[l.disk] })
 }
 
 // Observe takes up what a packet says of the folder. It returns saveAt, the time of the next journal
 // record, which it may advance.
-func (l *Life) Observe(boot, durable uint64, now, saveAt model.Mono) model.Mono {
+func (l *life) Observe(boot, durable uint64, now, saveAt model.Mono) model.Mono {
 	l.durable = max(l.durable, durable)
 	if l.boot != boot {
 		l.boot = boot
@@ -110,7 +110,7 @@ func (l *Life) Observe(boot, durable uint64, now, saveAt model.Mono) model.Mono 
 }
 
 // Saved notes that all of it is in the journal.
-func (ls Lives) Saved() {
+func (ls lives) Saved() {
 	for i := range ls {
 		ls[i].saved = ls[i].durable
 	}

@@ -11,9 +11,9 @@ func (s *Shard) CaughtUp() bool { return s.catchUp.IsReady() }
 // catchUpHost is the shard as core sees it.
 type catchUpHost struct{ kafkaLeaderHost }
 
-var _ CatchUpNode = catchUpHost{}
+var _ catchUpNode = catchUpHost{}
 
-// IsUp implements CatchUpNode.
+// IsUp implements catchUpNode.
 func (h catchUpHost) IsUp(r model.Replica) bool {
 	if r.Node == h.s.cfg.Self {
 		return r.Disk == h.s.self.Disk
@@ -24,19 +24,19 @@ func (h catchUpHost) IsUp(r model.Replica) bool {
 	return h.s.peers.replicaIsUp(r)
 }
 
-// Follows implements CatchUpNode.
+// Follows implements catchUpNode.
 func (h catchUpHost) Follows(id model.GroupID) bool {
 	_, hasLeader := h.Leader(id)
 	return hasLeader && h.s.Replica(id).Applied() >= h.s.Replica(id).LeaderCommit()
 }
 
-// IsDamaged implements CatchUpNode.
+// IsDamaged implements catchUpNode.
 func (h catchUpHost) IsDamaged(id model.GroupID) bool {
 	m := h.s.byGroup[id]
 	return m != nil && len(m.damage.ranges) > 0
 }
 
-// Call implements CatchUpNode.
+// Call implements catchUpNode.
 func (h catchUpHost) Call(id model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
 	h.s.ownCalls.startAsk(groupAsk{then: then}, id, req)
 }

@@ -68,7 +68,7 @@ func (n *fakeNode) Call(g model.GroupID, _ call.Request, then func(call.Response
 	})
 }
 
-func (n *fakeNode) run(t *CatchUpTracker, d time.Duration) {
+func (n *fakeNode) run(t *catchUpTracker, d time.Duration) {
 	for end := n.now.Add(d); n.now < end; n.now = n.now.Add(50 * time.Millisecond) {
 		t.Tick()
 		responses := n.responses
@@ -98,7 +98,7 @@ func TestReadiness(t *testing.T) {
 		"no quorum":                      {fakeNode{version: 5, isAlone: true}, false, true},
 		"damage that awaits its repair":  {fakeNode{version: 5, missing: self, isBroken: true}, true, true},
 	} {
-		tracker := NewCatchUpTracker(&c.node)
+		tracker := newCatchUpTracker(&c.node)
 		c.node.run(tracker, time.Second)
 		soon := tracker.IsReady()
 		c.node.run(tracker, time.Minute)
@@ -110,7 +110,7 @@ func TestReadiness(t *testing.T) {
 
 func TestALossOfQuorumDoesNotExcuseAKnownLag(t *testing.T) {
 	n := &fakeNode{version: 5, missing: []model.NodeID{"a"}}
-	tracker := NewCatchUpTracker(n)
+	tracker := newCatchUpTracker(n)
 	n.run(tracker, time.Second)
 	n.isAlone = true
 	n.run(tracker, time.Minute)
@@ -126,7 +126,7 @@ func TestALossOfQuorumDoesNotExcuseAKnownLag(t *testing.T) {
 
 func TestAReadyNodeStaysReady(t *testing.T) {
 	n := &fakeNode{version: 5}
-	tracker := NewCatchUpTracker(n)
+	tracker := newCatchUpTracker(n)
 	n.run(tracker, time.Second)
 	n.missing = []model.NodeID{"a"}
 	n.run(tracker, time.Minute)

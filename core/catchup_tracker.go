@@ -29,8 +29,8 @@ const (
 	connectTime = 5 * time.Second
 )
 
-// CatchUpNode is the node.
-type CatchUpNode interface {
+// catchUpNode is the node.
+type catchUpNode interface {
 	Now() model.Mono
 	Self() model.NodeID
 	// Catalog is nil until the node has joined a cluster.
@@ -56,9 +56,9 @@ const (
 	inSync
 )
 
-// CatchUpTracker follows one start of a node.
-type CatchUpTracker struct {
-	host    CatchUpNode
+// catchUpTracker follows one start of a node.
+type catchUpTracker struct {
+	host    catchUpNode
 	due     model.Mono // of the next pass
 	firstAt model.Mono // of the first pass with a catalog
 	isReady bool
@@ -69,19 +69,19 @@ type CatchUpTracker struct {
 	asking         int
 }
 
-// NewCatchUpTracker returns a tracker whose first pass is due.
-func NewCatchUpTracker(host CatchUpNode) *CatchUpTracker {
-	return &CatchUpTracker{host: host, firstAt: model.Never, replicas: map[model.GroupID]replicaState{}}
+// newCatchUpTracker returns a tracker whose first pass is due.
+func newCatchUpTracker(host catchUpNode) *catchUpTracker {
+	return &catchUpTracker{host: host, firstAt: model.Never, replicas: map[model.GroupID]replicaState{}}
 }
 
 // IsReady reports whether the node has caught up since it started.
-func (t *CatchUpTracker) IsReady() bool { return t.isReady }
+func (t *catchUpTracker) IsReady() bool { return t.isReady }
 
 // Next returns when the tracker needs a Tick.
-func (t *CatchUpTracker) Next() model.Mono { return t.due }
+func (t *catchUpTracker) Next() model.Mono { return t.due }
 
 // Tick starts a pass if one is due.
-func (t *CatchUpTracker) Tick() {
+func (t *catchUpTracker) Tick() {
 	now := t.host.Now()
 	if now < t.due {
 		return
@@ -101,7 +101,7 @@ func (t *CatchUpTracker) Tick() {
 	}
 }
 
-func (t *CatchUpTracker) askMetadata() {
+func (t *catchUpTracker) askMetadata() {
 	t.due = model.Never
 	t.host.Call(model.MetaGroup, &call.Barrier{}, func(resp call.Response, _ *model.Error) {
 		t.due = t.host.Now().Add(passInterval)
@@ -111,7 +111,7 @@ func (t *CatchUpTracker) askMetadata() {
 	})
 }
 
-func (t *CatchUpTracker) startPass(catalog call.Catalog) {
+func (t *catchUpTracker) startPass(catalog call.Catalog) {
 	isHere := func(r model.Replica) bool { return r.Node == t.host.Self() }
 	isWiped := func(r model.Replica) bool { return isHere(r) && !t.host.IsUp(r) }
 	lacksQuorum, awaitsData := false, false
@@ -142,11 +142,11 @@ func (t *CatchUpTracker) startPass(catalog call.Catalog) {
 	}
 	quorumMayAppear := lacksQuorum && t.host.Now().Sub(t.firstAt) < connectTime
 	if !quorumMayAppear && !awaitsData {
-		*t = CatchUpTracker{host: t.host, due: model.Never, isReady: true}
+		*t = catchUpTracker{host: t.host, due: model.Never, isReady: true}
 	}
 }
 
-func (t *CatchUpTracker) askMore() {
+func (t *catchUpTracker) askMore() {
 	for len(t.unasked) > 0 && t.asking < maxAsks {
 		id := t.unasked[0]
 		t.unasked = t.unasked[1:]
@@ -168,7 +168,7 @@ func (t *CatchUpTracker) askMore() {
 }
 
 // confirms reports whether a leader's response shows that the node's replica is in sync.
-func (t *CatchUpTracker) confirms(id model.GroupID, resp call.Response, err *model.Error) bool {
+func (t *catchUpTracker) confirms(id model.GroupID, resp call.Response, err *model.Error) bool {
 	located, isLocated := resp.(*call.Located)
 	if err == nil && isLocated && !slices.Contains(located.Missing, t.host.Self()) {
 		return true

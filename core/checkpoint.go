@@ -34,7 +34,7 @@ const (
 type checkpointState struct {
 	founding *meta.Founding
 	seen     uint64
-	lives    Lives
+	lives    lives
 	members  []memberState
 }
 

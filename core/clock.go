@@ -22,7 +22,7 @@ const skewMargin = time.Second
 type wallClock struct {
 	*env
 	peers *peerSet
-	ClockStepWatch
+	clockStepWatch
 	recordAt model.Mono
 	// wrongFor is how long all comparisons have found this node's clock wrong, up to comparedAt.
 	wrongFor   time.Duration
@@ -38,14 +38,14 @@ type clockRecorder interface{ RecordClock(h group.Host) }
 // watch is called at the start of every step.
 func (c *wallClock) watch() {
 	switch c.Observe(c.now, c.cfg.Timing.MaxSkew) {
-	case ClockstepNone:
+	case clockstepNone:
 		return
-	case ClockstepStepped:
+	case clockstepStepped:
 		c.note("the system clock stepped by %v: retention by time pauses, and append times ignore the step, "+
-			"for up to %v; correct the clock if it is wrong", c.Pending().Round(time.Second), AcceptClockStepAfter)
-	case ClockstepCorrected:
+			"for up to %v; correct the clock if it is wrong", c.Pending().Round(time.Second), acceptClockStepAfter)
+	case clockstepCorrected:
 		c.info("the system clock was corrected")
-	case ClockstepAccepted:
+	case clockstepAccepted:
 		c.info("accepted the step of the system clock")
 		c.aheadAt = 0 // it was a time before the step
 	}
@@ -115,7 +115,7 @@ func (ps *peerSet) skew(p *peer) time.Duration {
 // compare finds the clocks that differ from the median, for the choice of leaders. It ignores pending steps,
 // which peers cannot see: they would hand the leadership back.
 func (c *wallClock) compare() {
-	own := time.Duration(c.Steady(c.now) - c.now.Wall)
+	own := time.Duration(c.steady(c.now) - c.now.Wall)
 	skews := append(c.peers.skews(), own)
 	slices.Sort(skews)
 	distance := func(skew time.Duration) time.Duration {
@@ -149,4 +149,4 @@ func (m *member) MedianWall() model.Wall {
 }
 
 // LastForwardStep implements group.Host.
-func (m *member) LastForwardStep() model.Wall { return max(m.s.clock.LastForward(), m.s.clock.aheadAt) }
+func (m *member) LastForwardStep() model.Wall { return max(m.s.clock.lastForward(), m.s.clock.aheadAt) }

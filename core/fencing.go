@@ -13,7 +13,7 @@ import (
 type fencing struct {
 	*env
 	s       *Shard
-	lives   Lives
+	lives   lives
 	livesAt model.Mono // when they go to the journal
 }
 
@@ -21,7 +21,7 @@ type fencing struct {
 func (fc *fencing) remember(h *header) {
 	l := fc.lives.Find(h.from.Disk)
 	if l == nil {
-		if fc.forgetLives(); len(fc.lives) >= MaxUnused+2*len(fc.s.peers.all) {
+		if fc.forgetLives(); len(fc.lives) >= maxUnused+2*len(fc.s.peers.all) {
 			return
 		}
 		l = fc.lives.Add(h.from.Disk)
@@ -38,7 +38,7 @@ func (fc *fencing) forgetLives() {
 	for _, n := range fc.s.Nodes() {
 		inUse[n.Disk] = true
 	}
-	fc.lives.Retain(inUse)
+	fc.lives.retain(inUse)
 }
 
 // tellSetBack answers a folder that is an old copy, or the delayed packet of an
@@ -59,7 +59,7 @@ func (fc *fencing) tellSetBack(p *peer, to model.Incarnation) {
 }
 
 // toldSetBack ends this node: it has promised what it no longer knows of.
-func (fc *fencing) toldSetBack(p *peer, l *Life) {
+func (fc *fencing) toldSetBack(p *peer, l *life) {
 	s := fc.s
 	if !l.Beats(s.self, s.journal.base) {
 		return

@@ -17,7 +17,7 @@ func TestReleasedFormats(t *testing.T) {
 		"checkpoint":   fixtures.Wire[checkpointState],
 		"damage":       fixtures.Wire[damagePlaces],
 		"definition":   fixtures.Wire[definition],
-		"lives":        fixtures.Wire[Lives],
+		"lives":        fixtures.Wire[lives],
 		"packet":       recodePacket,
 		"record parts": recodeParts,
 	})
@@ -67,7 +67,7 @@ type goldenPacket struct {
 	ask     uint64
 	err     *model.Error
 	body    []byte
-	life    Life
+	life    life
 	version uint64
 	piece   link.Piece
 	ack     link.PieceAck

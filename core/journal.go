@@ -35,7 +35,7 @@ type journalState struct {
 	*env
 	space   *diskspace.Budget
 	upgrade *upgrade.State
-	disk    DiskStall
+	disk    diskStall
 
 	sequence   uint64 // of the last record appended, counted from this start
 	base       uint64 // of the last record found at this start, counted over all

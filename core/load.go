@@ -25,7 +25,7 @@ type Loaded struct {
 	groups     map[model.GroupID]*loadedGroup
 	generation uint64
 	seen       uint64 // newest catalog version acted on
-	lives      Lives
+	lives      lives
 	partial    partialRecord
 }
 

@@ -280,7 +280,7 @@ func (m *member) publishBounds() {
 func (m *member) Now() model.Mono { return m.s.now.Mono }
 
 // Wall implements group.Host.
-func (m *member) Wall() model.Wall { return m.s.clock.Steady(m.s.now) }
+func (m *member) Wall() model.Wall { return m.s.clock.steady(m.s.now) }
 
 // WallTrusted implements group.Host.
 func (m *member) WallTrusted() bool { return m.s.clock.trusted() }

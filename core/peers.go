@@ -149,7 +149,7 @@ func (h *header) Code(c *wire.Codec) {
 
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
-	return header{from: s.self, to: to, wall: s.clock.Steady(s.now), base: s.journal.base, durable: s.journal.durable,
+	return header{from: s.self, to: to, wall: s.clock.steady(s.now), base: s.journal.base, durable: s.journal.durable,
 		low: s.disks.diskLow, stopping: s.stopping || s.journal.disk.Hangs, room: s.disks.space.Room(),
 		version: s.upgrader.upgrade.Directory().InUse}
 }
@@ -432,7 +432,7 @@ func (s *Shard) item(p *peer, kind uint8, c *wire.Codec, delayed bool) {
 		wire.Uint(c, &ask)
 		s.calls.withdrawn(askKey{p.node.ID, ask})
 	case itemSetBack:
-		var l Life
+		var l life
 		if l.Code(c); c.Err == nil {
 			s.fencing.toldSetBack(p, &l)
 		}

@@ -31,7 +31,7 @@ const LostCause = RemovedCause + ": a recovery has declared its data directory l
 // recoveryHost implements recovery.Host.
 type recoveryHost struct{ gateHost }
 
-func (h recoveryHost) Wall() model.Wall         { return h.s.clock.Steady(h.s.now) }
+func (h recoveryHost) Wall() model.Wall         { return h.s.clock.steady(h.s.now) }
 func (h recoveryHost) Uptime() time.Duration    { return h.s.now.Mono.Sub(h.s.started) }
 func (h recoveryHost) Disk() model.DiskID       { return h.s.self.Disk }
 func (h recoveryHost) NextGroup() model.GroupID { return h.s.meta.NextGroup() }

@@ -16,7 +16,7 @@ import (
 // ClusterTime implements group.Host.
 func (m *member) ClusterTime() (model.Wall, bool) {
 	c := &m.s.clock
-	skews := append(c.peers.skews(), time.Duration(c.Steady(c.now)-c.now.Wall))
+	skews := append(c.peers.skews(), time.Duration(c.steady(c.now)-c.now.Wall))
 	slices.Sort(skews)
 	known := len(skews) > 1 || len(m.r.Group().Replicas) == 1 && !c.awaitsPeerClocks()
 	return c.now.Wall + model.Wall(skews[(len(skews)-1)/2]), known
@@ -25,7 +25,7 @@ func (m *member) ClusterTime() (model.Wall, bool) {
 // DelayStart implements gateway.Host.
 func (h gateHost) DelayStart() (model.Wall, bool) {
 	c := &h.s.clock
-	skews := append(c.peers.skews(), max(0, time.Duration(c.Steady(c.now)-c.now.Wall)))
+	skews := append(c.peers.skews(), max(0, time.Duration(c.steady(c.now)-c.now.Wall)))
 	slices.Sort(skews)
 	skew := skews[len(skews)/2]
 	if c.trusted() {

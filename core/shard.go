@@ -62,7 +62,7 @@ type Shard struct {
 	calls   callTable
 
 	placement placement
-	catchUp   *CatchUpTracker
+	catchUp   *catchUpTracker
 	clock     wallClock
 
 	fencing fencing
@@ -116,7 +116,7 @@ func New(cfg Config) *Shard {
 	s.heartbeats = heartbeats{env: e, s: s, checkAt: model.Never}
 	s.leaders = leaders{env: e, s: s}
 	s.journal = journalState{env: e, space: &s.disks.space, upgrade: &s.upgrader.upgrade,
-		markAt: model.Never, disk: DiskStall{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
+		markAt: model.Never, disk: diskStall{At: model.Never, BusyBytes: cfg.Limits.InflightBytes}}
 	s.checkpointer = checkpointer{env: e, s: s, dueAt: model.Never}
 	s.calls = callTable{env: e, s: s, refs: map[group.Ref]origin{}, asked: map[askKey]group.Ref{}}
 	s.reader = segmentReader{env: e, s: s, reads: map[uint64]storedRead{}, dueAt: model.Never}
@@ -134,7 +134,7 @@ func New(cfg Config) *Shard {
 	s.tiering = newTiering(s)
 	s.placement = newPlacement(s)
 	s.kafkaLeaders = kafkaleader.NewRecorder(kafkaLeaderHost{gateHost{s}})
-	s.catchUp = NewCatchUpTracker(catchUpHost{kafkaLeaderHost{gateHost{s}}})
+	s.catchUp = newCatchUpTracker(catchUpHost{kafkaLeaderHost{gateHost{s}}})
 	s.recovery = recovery.New(recoveryHost{gateHost{s}})
 	s.work = work.NewQueue(cfg.Workers, cfg.Limits.StepBytes, func(id uint64, run func()) { s.emit(Compute{id, run}) })
 	s.work.TakeTurn = cfg.TakeTurn

@@ -25,8 +25,8 @@ const (
 	saturatedFactor = 5
 )
 
-// DiskStall looks at the journal while it owes a sync.
-type DiskStall struct {
+// diskStall looks at the journal while it owes a sync.
+type diskStall struct {
 	At        model.Mono // of the next look; starts at model.Never
 	Hangs     bool
 	BusyBytes int
@@ -41,7 +41,7 @@ type DiskStall struct {
 }
 
 // Begin is called when a sync was asked for.
-func (d *DiskStall) Begin(now model.Mono) {
+func (d *diskStall) Begin(now model.Mono) {
 	if d.At == model.Never {
 		d.At = now.Add(diskLookEvery)
 	}
@@ -49,7 +49,7 @@ func (d *DiskStall) Begin(now model.Mono) {
 
 // Look takes the sequences of the last record that asked for a sync and of the last durable one.
 // It reports whether the disk has just begun to count as hanging.
-func (d *DiskStall) Look(now model.Mono, synced, durable uint64) bool {
+func (d *diskStall) Look(now model.Mono, synced, durable uint64) bool {
 	if now < d.At {
 		return false
 	}
@@ -62,7 +62,7 @@ func (d *DiskStall) Look(now model.Mono, synced, durable uint64) bool {
 		return false
 	}
 	limit := diskHangsFrom
-	if d.Saturated(now) {
+	if d.saturated(now) {
 		limit *= saturatedFactor
 	}
 	d.looks++
@@ -72,13 +72,13 @@ func (d *DiskStall) Look(now model.Mono, synced, durable uint64) bool {
 }
 
 // Stalled returns for how long no record has become durable.
-func (d *DiskStall) Stalled() time.Duration { return time.Duration(d.looks) * diskLookEvery }
+func (d *diskStall) Stalled() time.Duration { return time.Duration(d.looks) * diskLookEvery }
 
-// Saturated reports whether the disk has lately been slow under heavy load.
-func (d *DiskStall) Saturated(now model.Mono) bool { return now < d.saturatedUntil }
+// saturated reports whether the disk has lately been slow under heavy load.
+func (d *diskStall) saturated(now model.Mono) bool { return now < d.saturatedUntil }
 
 // Progress is called with the size of the records that became durable.
-func (d *DiskStall) Progress(now model.Mono, bytes int) {
+func (d *diskStall) Progress(now model.Mono, bytes int) {
 	if wasSlow := d.looks > 0; wasSlow && now < d.busyUntil {
 		d.saturatedUntil = now.Add(saturatedFor)
 	}

@@ -10,7 +10,7 @@ import (
 const busyBytes = 8 << 20
 
 // stall lets a sync take a time, and returns when it ends, or when the disk counts as stalled.
-func stall(d *DiskStall, now model.Mono, length time.Duration) model.Mono {
+func stall(d *diskStall, now model.Mono, length time.Duration) model.Mono {
 	end := now.Add(length)
 	d.At = model.Never
 	d.Begin(now)
@@ -31,7 +31,7 @@ func TestOnlyASlowSyncUnderHeavyLoadExtendsThePatience(t *testing.T) {
 		{70_000, time.Second, 2 * time.Second},
 		{busyBytes, time.Second, 10 * time.Second},
 	} {
-		d, now := DiskStall{BusyBytes: busyBytes}, model.Mono(1)
+		d, now := diskStall{BusyBytes: busyBytes}, model.Mono(1)
 		d.Progress(now, c.bytes)
 		now = stall(&d, now, c.slow)
 		d.Progress(now, c.bytes)
@@ -43,7 +43,7 @@ func TestOnlyASlowSyncUnderHeavyLoadExtendsThePatience(t *testing.T) {
 }
 
 func TestRepeatedStallsDoNotRenewThePatience(t *testing.T) {
-	d, now := DiskStall{BusyBytes: busyBytes}, model.Mono(1)
+	d, now := diskStall{BusyBytes: busyBytes}, model.Mono(1)
 	d.Progress(now, busyBytes)
 	now = stall(&d, now, time.Second)
 	for !d.Hangs && now < model.Mono(time.Minute) {

@@ -299,7 +299,7 @@ func scanPacket(c *wire.Codec, raft func(c *wire.Codec, g model.GroupID), called
 			(&liveness.Report{}).Code(c)
 			v.CallVersion = max(v.CallVersion, compat.V7)
 		case itemSetBack:
-			(&Life{}).Code(c)
+			(&life{}).Code(c)
 		default:
 			c.Fail(fmt.Errorf("packet item %d is unknown", kind))
 		}
@@ -324,7 +324,7 @@ func skipError(c *wire.Codec) {
 
 // MayDelayFailover reports whether the node would wait longer than usual for its disk, because that has lately
 // been slow with bulk data.
-func (s *Shard) MayDelayFailover() bool { return s.journal.disk.Saturated(s.now.Mono) }
+func (s *Shard) MayDelayFailover() bool { return s.journal.disk.saturated(s.now.Mono) }
 
 // ClusterID returns the id of this node's cluster, or false if the node has not
 // created or joined one yet. The id never changes afterwards.

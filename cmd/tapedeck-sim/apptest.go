@@ -64,10 +64,10 @@ type testPackage struct{ path, dir string }
 
 // Run implements the command.
 func (c *testCommand) Run(out *output) error {
-	return c.Reports.withReports(out, func(report *CIReport) error { return c.runUntilSignal(out, report) })
+	return c.Reports.withReports(out, func(report *ciReport) error { return c.runUntilSignal(out, report) })
 }
 
-func (c *testCommand) runUntilSignal(out *output, report *CIReport) error {
+func (c *testCommand) runUntilSignal(out *output, report *ciReport) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (c *testCommand) prepare() (err error) {
 	return err
 }
 
-func (c *testCommand) run(ctx context.Context, out *output, report *CIReport, temp string) error {
+func (c *testCommand) run(ctx context.Context, out *output, report *ciReport, temp string) error {
 	planted, err := c.plantedFiles()
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (c *testCommand) run(ctx context.Context, out *output, report *CIReport, te
 	}
 	s := &testSweep{testCommand: c, out: out, report: report, histories: map[uint64]bool{}}
 	for _, s.pkg = range packages {
-		s.binary = &TestBinary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
+		s.binary = &testBinary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
 			Timeout: c.Timeout}
 		stop := commandline.ProgressLabel(out.stderr, "building "+s.pkg.path+"; the first build recompiles all its dependencies")
 		err := toolchain.BuildTest(ctx, s.pkg.path, s.binary.Path, "-tags="+c.Tags)

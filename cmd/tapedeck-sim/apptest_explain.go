@@ -62,17 +62,17 @@ func (s *testSweep) shrink(ctx context.Context, r *testRun) (request appreplay.R
 		}
 		runs++
 		result, failure := s.binary.Run(ctx, appreplay.Request{Plan: plan, Fixed: true})
-		if !errors.Is(failure, ErrInvalidPlan) { // without some faults, a target may not exist yet
+		if !errors.Is(failure, errInvalidPlan) { // without some faults, a target may not exist yet
 			err = failure
 		}
-		return failure == nil && result.FailsLike(&r.TestResult)
+		return failure == nil && result.FailsLike(&r.testResult)
 	}
 	plan := r.request.Plan
 	if plan.Faults = r.Faults; !fails(plan) {
 		s.out.printf("shrunk    nothing: %s does not fail in the same way when its faults come from a file\n", r.name())
 		return r.request, err
 	}
-	plan = ShrinkFaults(plan, s.Tries, fails)
+	plan = shrinkFaults(plan, s.Tries, fails)
 	s.out.printf("shrunk    %s from %d faults to %d in %d runs\n", r.name(), len(r.Faults), len(plan.Faults), runs)
 	return appreplay.Request{Plan: plan, Fixed: true}, err
 }
@@ -91,7 +91,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 		why, _, _ = strings.Cut(why, "\n")
 		return fmt.Errorf("cannot write %s%s", request.Files, why)
 	}
-	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.TestResult) {
+	if r.Exit != result.Exit || r.Exit != sim.Passed && !result.FailsLike(&r.testResult) {
 		s.out.worsenAs(result.Exit, result.Verdict)
 		s.out.printf("%sdiffers   another run, with the files in %s, ended as %s %s\n", r.Output, request.Files,
 			result.Verdict, result.Why)

@@ -22,9 +22,9 @@ import (
 type testSweep struct {
 	*testCommand
 	out    *output
-	report *CIReport
+	report *ciReport
 	pkg    testPackage
-	binary *TestBinary
+	binary *testBinary
 
 	untested bool // a package ran no test, although --run excludes none
 
@@ -35,7 +35,7 @@ type testSweep struct {
 
 // testRun is a seed or fault file with its result.
 type testRun struct {
-	TestResult
+	testResult
 	request    appreplay.Request
 	index      int      // in the order of the test's runs
 	difference []string // between two repetitions
@@ -59,8 +59,8 @@ func (r *testRun) isShownBefore(other *testRun) bool {
 	return r.index < other.index
 }
 
-func (r *testRun) reportCase(pkg string) ReportCase {
-	c := ReportCase{Suite: pkg, Name: r.name(), Seed: r.request.Plan.Seed, Verdict: r.Verdict, Exit: r.Exit,
+func (r *testRun) reportCase(pkg string) reportCase {
+	c := reportCase{Suite: pkg, Name: r.name(), Seed: r.request.Plan.Seed, Verdict: r.Verdict, Exit: r.Exit,
 		Reason: r.Why, Seconds: r.took.Seconds(), Coverage: r.Coverage}
 	switch {
 	case r.Exit != sim.Passed:
@@ -71,7 +71,7 @@ func (r *testRun) reportCase(pkg string) ReportCase {
 		c.Reason = "it does not replay exactly"
 		c.Output = strings.Join(r.difference, "\n")
 	case r.Skipped():
-		c.Verdict = SkippedCase
+		c.Verdict = skippedCase
 	}
 	return c
 }
@@ -88,7 +88,7 @@ func (s *testSweep) runPackage(ctx context.Context) error {
 	}
 	if listed.Exit != sim.Passed {
 		s.out.worsenAs(listed.Exit, listed.Verdict)
-		s.report.Add(ReportCase{Suite: s.pkg.path, Name: "outside apptest.Run", Verdict: listed.Verdict,
+		s.report.Add(reportCase{Suite: s.pkg.path, Name: "outside apptest.Run", Verdict: listed.Verdict,
 			Exit: listed.Exit, Reason: listed.Why, Output: listed.Output})
 		s.out.printf("verdict   %s outside apptest.Run: %s\n%s", listed.Verdict, listed.Why, listed.Output)
 	}
@@ -204,7 +204,7 @@ func (s *testSweep) sweep(ctx context.Context, test string, saved []appreplay.Pl
 
 // repeat runs a request as often as asked, and at least twice if it fails.
 func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
-	if r.TestResult, err = s.binary.Run(ctx, r.request); err != nil {
+	if r.testResult, err = s.binary.Run(ctx, r.request); err != nil {
 		return err
 	}
 	for n := 1; (n < s.Repeat || n == 1 && r.Exit != sim.Passed) && !r.Hung && r.difference == nil; n++ {
@@ -216,7 +216,7 @@ func (s *testSweep) repeat(ctx context.Context, r *testRun) (err error) {
 			r.difference = r.Difference(&again)
 		}
 		if r.Exit == sim.Passed || again.Hung {
-			r.TestResult = again
+			r.testResult = again
 		}
 	}
 	return nil

@@ -14,8 +14,8 @@ type reportFlags struct {
 }
 
 // withReports runs a sweep, and writes the reports however it ends.
-func (f reportFlags) withReports(out *output, sweep func(*CIReport) error) error {
-	report, err := StartCIReport(f.JUnit, f.JSON)
+func (f reportFlags) withReports(out *output, sweep func(*ciReport) error) error {
+	report, err := startCIReport(f.JUnit, f.JSON)
 	if err != nil {
 		return err
 	}

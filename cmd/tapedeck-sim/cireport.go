@@ -27,11 +27,11 @@ const (
 	maxReasonBytes = 2000
 )
 
-// SkippedCase is the verdict of a test that has skipped itself.
-const SkippedCase = "skipped"
+// skippedCase is the verdict of a test that has skipped itself.
+const skippedCase = "skipped"
 
-// ReportCase is a seed or fault file, or a problem of the whole sweep.
-type ReportCase struct {
+// reportCase is a seed or fault file, or a problem of the whole sweep.
+type reportCase struct {
 	Suite    string              `json:"suite"` // the Go package, or "exec"
 	Name     string              `json:"name"`
 	Seed     uint64              `json:"seed"`
@@ -44,29 +44,29 @@ type ReportCase struct {
 	Output   string              `json:"output,omitempty"`
 }
 
-// CIReport collects the cases of a sweep. It is not safe for concurrent use.
-type CIReport struct {
+// ciReport collects the cases of a sweep. It is not safe for concurrent use.
+type ciReport struct {
 	Verdict string       `json:"verdict"`
 	Exit    int          `json:"exit_code"`
-	Cases   []ReportCase `json:"runs"`
+	Cases   []reportCase `json:"runs"`
 
 	junitPath, jsonPath string
 	outputs             int
 }
 
-// StartCIReport replaces the files with the report of an unfinished sweep, which remains if the process is killed.
+// startCIReport replaces the files with the report of an unfinished sweep, which remains if the process is killed.
 // An empty path means no file.
-func StartCIReport(junitPath, jsonPath string) (*CIReport, error) {
+func startCIReport(junitPath, jsonPath string) (*ciReport, error) {
 	if junitPath != "" && junitPath == jsonPath {
 		return nil, errors.New("--junit and --json name the same file")
 	}
-	unfinished := CIReport{junitPath: junitPath, jsonPath: jsonPath}
+	unfinished := ciReport{junitPath: junitPath, jsonPath: jsonPath}
 	err := unfinished.Finish(sim.Undecided, sim.ExitName(sim.Undecided), "tapedeck-sim has not finished")
-	return &CIReport{junitPath: junitPath, jsonPath: jsonPath}, err
+	return &ciReport{junitPath: junitPath, jsonPath: jsonPath}, err
 }
 
 // Add adds a case, and shortens its texts.
-func (r *CIReport) Add(c ReportCase) {
+func (r *ciReport) Add(c reportCase) {
 	if r.junitPath == "" && r.jsonPath == "" {
 		return
 	}
@@ -82,17 +82,17 @@ func (r *CIReport) Add(c ReportCase) {
 }
 
 // Finish writes the files. If no case has the sweep's exit code, it adds one with the reason.
-func (r *CIReport) Finish(exit int, verdict, reason string) error {
+func (r *ciReport) Finish(exit int, verdict, reason string) error {
 	r.Exit = exit
 	r.Verdict = verdict
-	isExplained := slices.ContainsFunc(r.Cases, func(c ReportCase) bool { return c.Exit == exit })
+	isExplained := slices.ContainsFunc(r.Cases, func(c reportCase) bool { return c.Exit == exit })
 	if exit != sim.Passed && !isExplained {
-		r.Add(ReportCase{Suite: "tapedeck-sim", Name: "sweep", Verdict: verdict, Exit: exit, Reason: reason})
+		r.Add(reportCase{Suite: "tapedeck-sim", Name: "sweep", Verdict: verdict, Exit: exit, Reason: reason})
 	}
 	return errors.Join(write("--junit", r.junitPath, r.junit), write("--json", r.jsonPath, r.json))
 }
 
-func (r *CIReport) json() ([]byte, error) { return json.MarshalIndent(r, "", "  ") }
+func (r *ciReport) json() ([]byte, error) { return json.MarshalIndent(r, "", "  ") }
 
 func write(flag, path string, encode func() ([]byte, error)) error {
 	if path == "" {

@@ -39,7 +39,7 @@ type junitProblem struct {
 	Text    string `xml:",chardata"`
 }
 
-func (r *CIReport) junit() ([]byte, error) {
+func (r *ciReport) junit() ([]byte, error) {
 	var all junitSuites
 	for _, c := range r.Cases {
 		i := slices.IndexFunc(all.Suites, func(s *junitSuite) bool { return s.Name == c.Suite })
@@ -53,7 +53,7 @@ func (r *CIReport) junit() ([]byte, error) {
 	return append([]byte(xml.Header), text...), err
 }
 
-func (s *junitSuite) add(c ReportCase) {
+func (s *junitSuite) add(c reportCase) {
 	out := junitCase{Class: c.Suite, Name: c.Name, Seconds: fmt.Sprintf("%.3f", c.Seconds)}
 	if c.Coverage != nil {
 		out.Out = c.Coverage.String()
@@ -62,7 +62,7 @@ func (s *junitSuite) add(c ReportCase) {
 		Text: errtext.Escape(c.Output, "\n\t")}
 	switch c.Exit {
 	case sim.Passed:
-		if c.Verdict == SkippedCase {
+		if c.Verdict == skippedCase {
 			out.Skipped = &struct{}{}
 			s.Skipped++
 		}

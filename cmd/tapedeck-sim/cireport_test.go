@@ -25,7 +25,7 @@ func readSuites(t *testing.T, path string) []*junitSuite {
 
 func TestJUnit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "junit.xml")
-	report, err := StartCIReport(path, "")
+	report, err := startCIReport(path, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,10 +34,10 @@ func TestJUnit(t *testing.T) {
 	}
 
 	const output = "\x1b[31m<red>]]>\x00\xff\ufffe"
-	report.Add(ReportCase{Suite: "s", Exit: sim.SafetyBroken, Reason: output, Output: strings.Repeat(output, maxOutputBytes)})
-	report.Add(ReportCase{Suite: "s", Exit: sim.Undecided})
-	report.Add(ReportCase{Suite: "s", Verdict: SkippedCase})
-	report.Add(ReportCase{Suite: "s"})
+	report.Add(reportCase{Suite: "s", Exit: sim.SafetyBroken, Reason: output, Output: strings.Repeat(output, maxOutputBytes)})
+	report.Add(reportCase{Suite: "s", Exit: sim.Undecided})
+	report.Add(reportCase{Suite: "s", Verdict: skippedCase})
+	report.Add(reportCase{Suite: "s"})
 	if err := report.Finish(130, "interrupted", "by a signal"); err != nil {
 		t.Fatal(err)
 	}

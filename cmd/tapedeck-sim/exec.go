@@ -57,17 +57,17 @@ type execSweep struct {
 
 	mu                                sync.Mutex // guards the fields below
 	out                               *output
-	report                            *CIReport
+	report                            *ciReport
 	runs, failed, undecided, injected int
 	hasQuotedExits                    bool
 }
 
 // Run implements the command.
 func (c *execCommand) Run(out *output) error {
-	return c.Reports.withReports(out, func(report *CIReport) error { return c.run(out, report) })
+	return c.Reports.withReports(out, func(report *ciReport) error { return c.run(out, report) })
 }
 
-func (c *execCommand) run(out *output, report *CIReport) error {
+func (c *execCommand) run(out *output, report *ciReport) error {
 	if err := c.prepare(); err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 
 // count adds a run to the totals and the reports. It requires s.mu.
 func (s *execSweep) count(name string, request appreplay.Request, result appexec.Result, took time.Duration) {
-	entry := ReportCase{Suite: execTest, Name: name, Seed: request.Plan.Seed, Verdict: result.Verdict,
+	entry := reportCase{Suite: execTest, Name: name, Seed: request.Plan.Seed, Verdict: result.Verdict,
 		Exit: result.Exit, Reason: result.Why, Seconds: took.Seconds(), Coverage: result.Coverage, Files: request.Files}
 	if request.Files != "" {
 		entry.Output = result.Output

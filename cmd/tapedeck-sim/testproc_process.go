@@ -24,11 +24,11 @@ const (
 	killAfter = 10 * time.Second
 )
 
-// ErrInvalidPlan means that a plan's faults do not fit its test.
-var ErrInvalidPlan = errors.New("invalid fault")
+// errInvalidPlan means that a plan's faults do not fit its test.
+var errInvalidPlan = errors.New("invalid fault")
 
-// TestBinary is a package's test binary. It is safe for concurrent use.
-type TestBinary struct {
+// testBinary is a package's test binary. It is safe for concurrent use.
+type testBinary struct {
 	Path string
 	Dir  string // of the package
 	Temp string // holds a directory per running process
@@ -38,28 +38,28 @@ type TestBinary struct {
 }
 
 // List runs the tests that match a pattern up to their call of apptest.Run. The result names those that call it.
-func (b *TestBinary) List(ctx context.Context, pattern string) (TestResult, error) {
+func (b *testBinary) List(ctx context.Context, pattern string) (testResult, error) {
 	return b.start(ctx, pattern, appreplay.Request{List: true}, []string{"GOMAXPROCS=1"})
 }
 
 // Run runs the test of the request's plan.
-func (b *TestBinary) Run(ctx context.Context, request appreplay.Request) (TestResult, error) {
+func (b *testBinary) Run(ctx context.Context, request appreplay.Request) (testResult, error) {
 	r, err := b.start(ctx, appreplay.Pattern(request.Plan.Test), request, overlay.Environment(request.Plan.Seed))
 	if err == nil && r.Invalid != "" {
-		err = fmt.Errorf("%s: %w: %s", request.Plan.Path, ErrInvalidPlan, r.Invalid)
+		err = fmt.Errorf("%s: %w: %s", request.Plan.Path, errInvalidPlan, r.Invalid)
 	}
 	return r, err
 }
 
-func (b *TestBinary) start(ctx context.Context, pattern string, request appreplay.Request, env []string) (TestResult, error) {
+func (b *testBinary) start(ctx context.Context, pattern string, request appreplay.Request, env []string) (testResult, error) {
 	dir, err := os.MkdirTemp(b.Temp, "run-")
 	if err != nil {
-		return TestResult{}, err
+		return testResult{}, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	variable, err := request.Send(dir)
 	if err != nil {
-		return TestResult{}, err
+		return testResult{}, err
 	}
 	limited, cancel := context.WithTimeout(ctx, b.Timeout+killAfter)
 	defer cancel()
@@ -71,13 +71,13 @@ func (b *TestBinary) start(ctx context.Context, pattern string, request apprepla
 	var output boundedOutput
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = b.Dir, &output, &output, time.Second
 	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
-		return TestResult{}, errors.Join(err, ctx.Err())
+		return testResult{}, errors.Join(err, ctx.Err())
 	}
 	report, err := appreplay.ReadReport(dir)
 	for i, line := range report.Trace {
 		report.Trace[i] = strings.ReplaceAll(line, dir, "$TMPDIR")
 	}
-	r := TestResult{Report: report}
+	r := testResult{Report: report}
 	r.classify(strings.ReplaceAll(output.String(), dir, "$TMPDIR"), cmd.ProcessState.ExitCode(), limited.Err() != nil)
 	return r, err
 }

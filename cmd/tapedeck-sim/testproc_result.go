@@ -12,8 +12,8 @@ import (
 	"github.com/tapedeck/tapedeck/sim"
 )
 
-// TestResult is the outcome of a process. Its Exit is a verdict of package sim.
-type TestResult struct {
+// testResult is the outcome of a process. Its Exit is a verdict of package sim.
+type testResult struct {
 	appreplay.Report
 	// Why is the first line of the first failure.
 	Why string
@@ -43,10 +43,10 @@ func tidy(output string) string {
 }
 
 // Skipped reports whether the test passed without running to its end.
-func (r *TestResult) Skipped() bool { return r.Exit == sim.Passed && !r.Finished }
+func (r *testResult) Skipped() bool { return r.Exit == sim.Passed && !r.Finished }
 
 // SkippedEarly returns the tests that skipped themselves in Binary.List before they could call apptest.Run.
-func (r *TestResult) SkippedEarly() (names []string) {
+func (r *testResult) SkippedEarly() (names []string) {
 	for _, match := range skips.FindAllStringSubmatch(r.Output, -1) {
 		if !slices.Contains(r.Tests, match[1]) {
 			names = append(names, match[1])
@@ -55,7 +55,7 @@ func (r *TestResult) SkippedEarly() (names []string) {
 	return names
 }
 
-func (r *TestResult) classify(output string, status int, killed bool) {
+func (r *testResult) classify(output string, status int, killed bool) {
 	r.Output = tidy(output)
 	if at := seedTest.FindStringIndex(output); at != nil {
 		beforeStacks, _, _ := strings.Cut(output[at[0]:], "\ngoroutine ")
@@ -86,7 +86,7 @@ func (r *TestResult) classify(output string, status int, killed bool) {
 }
 
 // explainHang reduces the stacks in the output to those that keep virtual time from passing.
-func (r *TestResult) explainHang() {
+func (r *testResult) explainHang() {
 	before, rest, _ := strings.Cut(r.Output, "\ngoroutine ")
 	var current, waiting []string
 	for stack := range strings.SplitSeq("goroutine "+rest, "\n\n") {
@@ -108,12 +108,12 @@ func (r *TestResult) explainHang() {
 }
 
 // FailsLike reports whether both runs failed at the same assertion, or with the same panic.
-func (r *TestResult) FailsLike(other *TestResult) bool {
+func (r *testResult) FailsLike(other *testResult) bool {
 	return r.Exit != sim.Passed && r.Exit == other.Exit && r.Hung == other.Hung && r.finding == other.finding
 }
 
 // Difference returns the first lines in which two runs differ. It returns nil if they are the same.
-func (r *TestResult) Difference(other *TestResult) []string {
+func (r *testResult) Difference(other *testResult) []string {
 	for _, pair := range [][2][]string{
 		{r.Trace, other.Trace}, {r.repeatable, other.repeatable}, {{sim.ExitName(r.Exit)}, {sim.ExitName(other.Exit)}},
 	} {

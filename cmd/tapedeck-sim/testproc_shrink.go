@@ -9,11 +9,11 @@ import (
 // otherSeeds is the number of further seeds with which Shrink tries to do without a fault.
 const otherSeeds = 3
 
-// ShrinkFaults removes faults from a failing plan while it still fails. It calls fails at most tries times.
+// shrinkFaults removes faults from a failing plan while it still fails. It calls fails at most tries times.
 //
 // Removing any fault also changes the goroutine schedule, so a fault can seem necessary only because of
 // the schedule that it leads to. The last pass therefore tries other seeds too.
-func ShrinkFaults(plan appreplay.Plan, tries int, fails func(appreplay.Plan) bool) appreplay.Plan {
+func shrinkFaults(plan appreplay.Plan, tries int, fails func(appreplay.Plan) bool) appreplay.Plan {
 	all := plan.Faults
 	try := func(faults []appreplay.Fault, seeds uint64) bool {
 		candidate := plan

@@ -22,17 +22,17 @@ func TestShrink(t *testing.T) {
 		runs++
 		return has(p, 4) && has(p, 21) && (has(p, 9) || p.Seed == 3) // only seed 3 has the race without fault 9
 	}
-	if got := ShrinkFaults(plan, 100, fails); len(got.Faults) != 2 || !fails(got) {
+	if got := shrinkFaults(plan, 100, fails); len(got.Faults) != 2 || !fails(got) {
 		t.Errorf("got %v after %d runs", got, runs)
 	}
 	runs = 0
-	if got := ShrinkFaults(plan, 5, fails); runs != 5 || !fails(got) {
+	if got := shrinkFaults(plan, 5, fails); runs != 5 || !fails(got) {
 		t.Errorf("with five tries, got %v after %d runs", got, runs)
 	}
 }
 
-func classified(output string, status int) *TestResult {
-	r := new(TestResult)
+func classified(output string, status int) *testResult {
+	r := new(testResult)
 	r.classify("set up at "+fmt.Sprintf("%p", r)+"\n=== RUN   TestA/seed=1\n"+output, status, false)
 	return r
 }

@@ -49,9 +49,9 @@ const (
 	StampSize  = 32
 	TableEntry = 8 // bytes per message behind the header, before the body
 	version    = 1
-	// MaxRawSize bounds what a packed body may unpack to: a few bytes must not
+	// maxRawSize bounds what a packed body may unpack to: a few bytes must not
 	// fill a consumer's memory.
-	MaxRawSize = 64 << 20
+	maxRawSize = 64 << 20
 	// Overhead is what an encoded message without key, payload and attributes takes.
 	// Limits leave it out: they are about what a publisher sends.
 	Overhead = 18
@@ -112,8 +112,8 @@ func (v View) checkTable() error {
 		return fmt.Errorf("batch has unsupported flags %#x; this build supports compression types up to %d", flags, Kafka)
 	}
 	raw := v.RawSize()
-	if raw > MaxRawSize {
-		return fmt.Errorf("batch decompresses to %d bytes; at most %d are allowed", raw, MaxRawSize)
+	if raw > maxRawSize {
+		return fmt.Errorf("batch decompresses to %d bytes; at most %d are allowed", raw, maxRawSize)
 	}
 	if v.Compression() == None && int(raw) != len(v.Body()) {
 		return fmt.Errorf("batch declares a body of %d bytes but has %d", raw, len(v.Body()))

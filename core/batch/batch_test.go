@@ -114,7 +114,7 @@ func TestTableIsHeldAgainstTheBody(t *testing.T) {
 		"sum":                func(v View) { le.PutUint32(v[HeaderSize+4:], 1000) },
 		"unknown packing":    func(v View) { le.PutUint16(v[42:], 4) },
 		"unknown flag":       func(v View) { le.PutUint16(v[42:], 16) },
-		"too much to unpack": func(v View) { le.PutUint16(v[42:], 1); le.PutUint32(v[76:], MaxRawSize+1) },
+		"too much to unpack": func(v View) { le.PutUint16(v[42:], 1); le.PutUint32(v[76:], maxRawSize+1) },
 		"no message":         func(v View) { le.PutUint32(v[44:], 0) },
 		"table past the end": func(v View) { le.PutUint32(v[44:], 1<<31) },
 		"version":            func(v View) { le.PutUint16(v[40:], 2) },

@@ -6,7 +6,7 @@
 //	recovering -> closed     the delivery rate has doubled for about five seconds
 //	recovering -> searching  in place of opening again within 20 seconds, until each message has had a try
 //	searching -> closed      a message is acknowledged
-//	searching -> open        each has had one, the 20 seconds are over, or MaxQuick were delivered
+//	searching -> open        each has had one, the 20 seconds are over, or maxQuick were delivered
 //
 // A burst of bad messages looks like an outage, so the breaker must find the good messages behind it. Probes therefore
 // prefer untried messages (probes.go). Once one succeeds, a search delivers the other untried ones first.

@@ -7,8 +7,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// Unlimited is the quota of a closed breaker.
-const Unlimited = math.MaxUint64
+// unlimited is the quota of a closed breaker.
+const unlimited = math.MaxUint64
 
 const (
 	// tripDelay leaves time for a success. Clients send nacks at once but collect acks, so a healthy consumer
@@ -30,9 +30,9 @@ const (
 	searchTime = 20 * time.Second
 	searchStep = 8
 
-	// MaxQuick bounds the messages that a search and the probes of untried messages deliver without a success. The
+	// maxQuick bounds the messages that a search and the probes of untried messages deliver without a success. The
 	// coordinator must remember each that fails, and this is half of what a partition has room for.
-	MaxQuick = 5000
+	maxQuick = 5000
 )
 
 // search is which messages a closed breaker tries before it opens again.
@@ -78,7 +78,7 @@ type Gate struct {
 	search     search
 	searchedAt model.Mono // its latest delivery
 	retried    uint64     // by searchFailed
-	quick      uint64     // see MaxQuick
+	quick      uint64     // see maxQuick
 }
 
 // Sync follows a change of the state.
@@ -123,7 +123,7 @@ func (g *Gate) nextSearch(now model.Mono, b Backlog) search {
 	// A probe has just shown that the consumer works, so the failures say more about their messages than about it.
 	hasJustClosed := g.closedAt != 0 && now < g.closedAt.Add(searchTime)
 	switch {
-	case !hasJustClosed || g.quick >= MaxQuick:
+	case !hasJustClosed || g.quick >= maxQuick:
 		return noSearch
 	case b.HasUntried():
 		return searchUntried
@@ -159,7 +159,7 @@ func (g *Gate) Allowance(now model.Mono, lastProbe uint64) Allowance {
 	if g.Probing() {
 		return g.probeAllowance(now, lastProbe)
 	}
-	a := Allowance{Messages: Unlimited, Untried: true, Failed: g.search != searchUntried}
+	a := Allowance{Messages: unlimited, Untried: true, Failed: g.search != searchUntried}
 	if !g.Recovering(now) {
 		return a
 	}
@@ -173,7 +173,7 @@ func (g *Gate) Allowance(now model.Mono, lastProbe uint64) Allowance {
 		a.Messages -= min(a.Messages, g.rampUsed)
 	}
 	if g.search != noSearch {
-		a.Messages = min(a.Messages, MaxQuick-min(g.quick, MaxQuick))
+		a.Messages = min(a.Messages, maxQuick-min(g.quick, maxQuick))
 	}
 	return a
 }

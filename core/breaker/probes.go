@@ -85,7 +85,7 @@ func (g *Gate) probeTimes(lastProbe uint64) (quickAt, scheduledAt model.Mono) {
 	p := &g.probes
 	quickAt, scheduledAt = max(p.lastAt.Add(quickInterval), p.quickFrom), p.schedule.Next
 	// A slow handler must not pile up probes. The others go on, because this one can lie in a long buffer.
-	if p.isRunning(lastProbe) || g.quick >= MaxQuick {
+	if p.isRunning(lastProbe) || g.quick >= maxQuick {
 		quickAt = max(quickAt, p.quickAt.Add(MaxProbeInterval))
 	}
 	if lastProbe == 0 || lastProbe > p.sent {

@@ -9,8 +9,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// FirstSettingTag is the lowest tag of a setting. The calls and records that hold settings use the lower ones.
-const FirstSettingTag = 32
+// firstSettingTag is the lowest tag of a setting. The calls and records that hold settings use the lower ones.
+const firstSettingTag = 32
 
 // setting is a row for a field of type V in the settings S. In a request, the zero value means that the
 // setting is not named.
@@ -91,8 +91,8 @@ func (s setting[S, V]) tagged() (tagged.Field[*S], bool) {
 		return tagged.Field[*S]{}, false
 	}
 	var zero V
-	if s.tag < FirstSettingTag || s.since < compat.V4 || s.code == nil || s.byDefault != zero {
-		panic(fmt.Sprintf("setting %s needs a tag from %d on, a version, a codec and no default", s.name, FirstSettingTag))
+	if s.tag < firstSettingTag || s.since < compat.V4 || s.code == nil || s.byDefault != zero {
+		panic(fmt.Sprintf("setting %s needs a tag from %d on, a version, a codec and no default", s.name, firstSettingTag))
 	}
 	return tagged.Value(s.tag, "the setting "+s.name, s.since, s.field, s.code), true
 }

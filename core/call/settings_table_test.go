@@ -48,7 +48,7 @@ type example struct{ released, added uint32 }
 var exampleTable = SettingsTable[example]{[]settingsRow[example]{
 	setting[example, uint32]{name: "released", byDefault: 3, field: func(s *example) *uint32 { return &s.released }},
 	setting[example, uint32]{name: "added", check: atMost(10), reset: model.Unlimited,
-		tag: FirstSettingTag, since: compat.V4, code: wire.Uint[uint32], field: func(s *example) *uint32 { return &s.added }},
+		tag: firstSettingTag, since: compat.V4, code: wire.Uint[uint32], field: func(s *example) *uint32 { return &s.added }},
 }}
 
 func TestARowGivesASettingAllItsBehavior(t *testing.T) {
@@ -83,7 +83,7 @@ func TestARowGivesASettingAllItsBehavior(t *testing.T) {
 	}
 	var c wire.Codec
 	fields.Code(&c, &stored)
-	if !bytes.Equal(c.Buf, []byte{1, FirstSettingTag, 5}) {
+	if !bytes.Equal(c.Buf, []byte{1, firstSettingTag, 5}) {
 		t.Errorf("got the bytes %x", c.Buf)
 	}
 }

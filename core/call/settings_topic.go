@@ -24,7 +24,7 @@ var TopicSettings = SettingsTable[model.TopicSettings]{[]settingsRow[model.Topic
 	topicSetting[uint32]{name: "max_message_bytes", check: checkMessageBytes, byDefault: model.MaxMessageBytes,
 		field: func(s *model.TopicSettings) *uint32 { return &s.MaxMessageBytes }},
 	topicSetting[model.TimestampType]{name: "message.timestamp.type", check: checkTimestampType, reset: model.CreateTime,
-		tag: FirstSettingTag, since: compat.V5, code: wire.Uint[model.TimestampType],
+		tag: firstSettingTag, since: compat.V5, code: wire.Uint[model.TimestampType],
 		field: func(s *model.TopicSettings) *model.TimestampType { return &s.TimestampType }},
 }}
 

@@ -19,11 +19,11 @@ func IsOrigin(a batch.Attribute) bool {
 	return strings.HasPrefix(a.Name, NativePrefix) || strings.HasPrefix(a.Name, GooglePrefix)
 }
 
-// KafkaPrefix begins the headers that Kafka adds to a share group's dead letters.
-const KafkaPrefix = "__dlq.errors."
+// kafkaPrefix begins the headers that Kafka adds to a share group's dead letters.
+const kafkaPrefix = "__dlq.errors."
 
 // IsKafkaOrigin reports whether an attribute is one of those headers.
-func IsKafkaOrigin(a batch.Attribute) bool { return strings.HasPrefix(a.Name, KafkaPrefix) }
+func IsKafkaOrigin(a batch.Attribute) bool { return strings.HasPrefix(a.Name, kafkaPrefix) }
 
 // AddKafkaOrigin adds Kafka's headers to the native attributes of a share group's dead letter. Unlike Google's they are
 // stored, because Kafka consumers get stored batches.
@@ -31,7 +31,7 @@ func AddKafkaOrigin(attributes map[string]string, group string) {
 	attributes[NativePrefix+"share-group"] = group
 	for _, names := range [][2]string{{"topic", "topic"}, {"partition", "partition"}, {"offset", "offset"},
 		{"group", "share-group"}, {"delivery.count", "attempts"}, {"message", "reason"}} {
-		attributes[KafkaPrefix+names[0]] = attributes[NativePrefix+names[1]]
+		attributes[kafkaPrefix+names[0]] = attributes[NativePrefix+names[1]]
 	}
 }
 

@@ -42,15 +42,15 @@ func (c Cause) String() string { return causeNames[c] }
 
 // The times that the manual states.
 const (
-	// NoticeAfter is how long a handler must run before that is mentioned, and how long everything must fail
+	// noticeAfter is how long a handler must run before that is mentioned, and how long everything must fail
 	// before that is an alarm.
-	NoticeAfter = 10 * time.Second
-	// AlarmAfter is how long a message must fail, or wait for a consumer, before that is an alarm.
+	noticeAfter = 10 * time.Second
+	// alarmAfter is how long a message must fail, or wait for a consumer, before that is an alarm.
 	// A shorter stuck_after replaces both.
-	AlarmAfter = time.Minute
-	// MaxExcuse is how long anything excuses a message that does not advance: a pause without an end, delays that
+	alarmAfter = time.Minute
+	// maxExcuse is how long anything excuses a message that does not advance: a pause without an end, delays that
 	// its consumer keeps asking for, or other work that comes first.
-	MaxExcuse = time.Hour
+	maxExcuse = time.Hour
 	// DiscardAlarm is how long a dropped message is an alarm.
 	DiscardAlarm = 10 * time.Minute
 )
@@ -173,8 +173,8 @@ func newSubject(r *call.GetSubscriptionResult) *subject {
 	s := &subject{GetSubscriptionResult: r, health: &r.Description.Health, settings: &r.Subscription.Settings,
 		ref: r.Subscription.Ref(), nothingAdvancedFor: math.MaxInt64}
 	s.stuckAfter = cmp.Or(s.settings.StuckAfter, model.DefaultStuckAfter)
-	s.alarmAfter = min(AlarmAfter, s.stuckAfter)
-	s.noticeAfter = min(NoticeAfter, s.stuckAfter)
+	s.alarmAfter = min(alarmAfter, s.stuckAfter)
+	s.noticeAfter = min(noticeAfter, s.stuckAfter)
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		s.backlog += backlogOf(p)

@@ -83,7 +83,7 @@ func (s *subject) describeOutcomes(c call.OutcomeCounts) string {
 	if c.Succeeded == 0 {
 		share = "all"
 	}
-	text := share + " deliveries have failed in the last " + FormatDuration(call.OutcomeWindow)
+	text := share + " deliveries have failed in the last " + formatDuration(call.OutcomeWindow)
 	if c.GivenUp == 0 {
 		return text
 	}
@@ -91,7 +91,7 @@ func (s *subject) describeOutcomes(c call.OutcomeCounts) string {
 	if s.settings.Discards() {
 		fate = "dropped"
 	}
-	return fmt.Sprintf("%s, and %d of %s were %s", text, c.GivenUp, FormatMessages(c.GivenUp+c.Succeeded), fate)
+	return fmt.Sprintf("%s, and %d of %s were %s", text, c.GivenUp, formatMessages(c.GivenUp+c.Succeeded), fate)
 }
 
 // lastError returns that of the member with the most failures.
@@ -144,7 +144,7 @@ func (s *subject) isProbing() bool {
 func (s *subject) outage() *Diagnosis {
 	run, breaker := s.health.Failing, s.health.Breaker
 	d := &Diagnosis{Cause: Failing, Duration: max(run.For, breaker.OpenFor), Member: run.Member, LastError: run.Error}
-	d.Summary = "Messages have been failing for " + FormatDuration(d.Duration) + " and none succeeds"
+	d.Summary = "Messages have been failing for " + formatDuration(d.Duration) + " and none succeeds"
 	d.Advice = "Fix the consumer or what it depends on."
 	if s.isPush() {
 		d.Advice = "Fix the push endpoint."
@@ -208,7 +208,7 @@ func (s *subject) discarding() *Diagnosis {
 	return &Diagnosis{Cause: Discarding, Message: &dropped.Last, Duration: dropped.LastAgo,
 		Summary: fmt.Sprintf("Offset %d of partition %d was dropped %s ago, because it has failed and there is no "+
 			"dead-letter topic (%d in all).", dropped.Last.Offset, dropped.Last.Partition,
-			FormatDuration(dropped.LastAgo), dropped.Count),
+			formatDuration(dropped.LastAgo), dropped.Count),
 		Advice: fmt.Sprintf("Keep such messages with `tapedeck subscription update %s --dead-letter-topic TOPIC`. "+
 			"The topic still has the dropped ones, so a seek delivers them again.", s.ref)}
 }
@@ -219,10 +219,10 @@ func (s *subject) failingLately() *Diagnosis {
 	switch {
 	case s.isWaitingToPush():
 		return &Diagnosis{Cause: Retrying, Duration: run.LastAgo,
-			Summary: "A push request failed " + FormatDuration(run.LastAgo) + " ago, and the next one waits for the backoff."}
+			Summary: "A push request failed " + formatDuration(run.LastAgo) + " ago, and the next one waits for the backoff."}
 	case run.Messages > 0 && s.backlog > 0 && s.health.Breaker.State < call.BreakerOpen:
 		return &Diagnosis{Cause: Retrying, Duration: run.For,
-			Summary: "Deliveries have been failing for " + FormatDuration(run.For) + "."}
+			Summary: "Deliveries have been failing for " + formatDuration(run.For) + "."}
 	case latest.Failed >= minMessages && (mostlyFails(latest) || givesUpMany(latest)):
 		return &Diagnosis{Cause: Retrying, Summary: sentence("Lately, " + s.describeOutcomes(s.Description.Outcomes.All))}
 	}

@@ -13,12 +13,12 @@ import (
 
 // This file diagnoses a Kafka consumer group, of which the broker sees only the members and their commits.
 
-// GroupStuckAfter is how long messages must wait for a commit before that is an alarm. Healthy consumers can commit
+// groupStuckAfter is how long messages must wait for a commit before that is an alarm. Healthy consumers can commit
 // minutes apart, and Kafka's clients allow that long between two polls by default.
-const GroupStuckAfter = model.DefaultStuckAfter
+const groupStuckAfter = model.DefaultStuckAfter
 
 // groupChronicAfter is the age from which any deficit is an alarm. Unlike a subscription, a group has no trend.
-const groupChronicAfter = 2 * AlarmAfter
+const groupChronicAfter = 2 * alarmAfter
 
 // OfGroup diagnoses a consumer group whose partitions have their bounds and backlogs.
 func OfGroup(d *call.GroupDescription) Diagnosis {
@@ -170,9 +170,9 @@ func (g group) worst(atLeast time.Duration, of func(*call.GroupPartition) time.D
 // when it commits.
 func patience(p *call.GroupPartition) time.Duration {
 	if p.Progress.SelfAssigned {
-		return GroupStuckAfter
+		return groupStuckAfter
 	}
-	return AlarmAfter
+	return alarmAfter
 }
 
 // absence returns how long a partition has had no consumer. A rebalance only interrupts an assignment.
@@ -211,7 +211,7 @@ func (g group) unavailable() *Diagnosis {
 }
 
 // MayBeUnreadable reports whether OfGroup needs the Backlog.Unreadable of a partition in which messages wait.
-func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= NoticeAfter }
+func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= noticeAfter }
 
 // FirstWaiting returns the offset at which the consumer of a located partition continues.
 func FirstWaiting(p *call.GroupPartition) model.Offset { return p.Gaps.Skip(firstWaiting(p)) }
@@ -242,12 +242,12 @@ func (g group) unreadable() *Diagnosis {
 
 // endlessRebalance has the cause Hung, because a rebalance waits for the members' handlers to end.
 func (g group) endlessRebalance() *Diagnosis {
-	if g.Health.RebalancingFor < AlarmAfter {
+	if g.Health.RebalancingFor < alarmAfter {
 		return nil
 	}
 	d := &Diagnosis{Cause: Hung, Duration: g.Health.RebalancingFor, Member: model.MemberID(g.Health.Awaited),
 		Advice: "Look for members that keep restarting."}
-	d.Summary = "A rebalance has not ended for " + FormatDuration(d.Duration)
+	d.Summary = "A rebalance has not ended for " + formatDuration(d.Duration)
 	if d.Member != "" {
 		d.Summary += ": it waits for " + g.describeMember(g.Health.Awaited)
 		d.Advice = "Restart that consumer if it no longer polls, and look for members that keep restarting."
@@ -259,7 +259,7 @@ func (g group) endlessRebalance() *Diagnosis {
 // crashLoop needs no position, which a group lacks before its first commit. Any stored message may be waiting.
 func (g group) crashLoop() *Diagnosis {
 	restarts := g.Health.Restarts
-	if restarts.For < AlarmAfter {
+	if restarts.For < alarmAfter {
 		return nil
 	}
 	for p := range GroupPartitions(g.GroupDescription) {
@@ -268,7 +268,7 @@ func (g group) crashLoop() *Diagnosis {
 		}
 		return &Diagnosis{Cause: Stuck, Topic: p.Topic, Duration: restarts.For,
 			Summary: fmt.Sprintf("The consumers of %s have restarted %d times in %s, and the group has committed nothing.",
-				p.Topic, restarts.Count, FormatDuration(restarts.For)),
+				p.Topic, restarts.Count, formatDuration(restarts.For)),
 			Advice: "Read the consumer's log. With auto.offset.reset=latest, each restart skips the records " +
 				"that were published before it."}
 	}
@@ -283,10 +283,10 @@ func (g group) stopped() *Diagnosis {
 	if loop := g.crashLoop(); loop != nil {
 		return loop
 	}
-	if p, count := g.worst(GroupStuckAfter, g.stoppedFor()); count > 0 {
+	if p, count := g.worst(groupStuckAfter, g.stoppedFor()); count > 0 {
 		return g.stuck(p, count)
 	}
-	if _, count := g.worst(AlarmAfter, g.unreadFor); count > 0 {
+	if _, count := g.worst(alarmAfter, g.unreadFor); count > 0 {
 		return g.noConsumer()
 	}
 	return nil
@@ -298,7 +298,7 @@ func (g group) stoppedFor() func(*call.GroupPartition) time.Duration {
 	return func(p *call.GroupPartition) time.Duration {
 		d := g.uncommittedFor(p)
 		// A client works through one partition's prefetched records before it turns to the next.
-		if awaitsTurn := catchingUp[p.Member] && d < MaxExcuse; awaitsTurn {
+		if awaitsTurn := catchingUp[p.Member] && d < maxExcuse; awaitsTurn {
 			return 0
 		}
 		return d
@@ -312,7 +312,7 @@ func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
 		isReadable := p.Backlog.Unreadable == call.NoReadProblem
-		if p.Member != "" && isReadable && stoppedFor(p) >= GroupStuckAfter {
+		if p.Member != "" && isReadable && stoppedFor(p) >= groupStuckAfter {
 			found[p.Member] = g.stuck(p, 1)
 			found[p.Member].Alarm = true
 		}
@@ -325,7 +325,7 @@ func (g group) membersCatchingUp() map[string]bool {
 	members := map[string]bool{}
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		if p.Member != "" && p.Progress.UnchangedFor < AlarmAfter && g.wasBehindAtCommit(p) {
+		if p.Member != "" && p.Progress.UnchangedFor < alarmAfter && g.wasBehindAtCommit(p) {
 			members[p.Member] = true
 		}
 	}
@@ -354,13 +354,13 @@ func (g group) stuck(p *call.GroupPartition, count int) *Diagnosis {
 	d := aboutPartition(Stuck, p)
 	d.Duration = g.uncommittedFor(p)
 	d.Summary = fmt.Sprintf("Partition %d of %s is stuck at offset %d for %s%s%s: commits cannot tell whether "+
-		"its handler fails or hangs.", p.Partition, p.Topic, d.Message.Offset, FormatDuration(d.Duration),
+		"its handler fails or hangs.", p.Partition, p.Topic, d.Message.Offset, formatDuration(d.Duration),
 		on(model.MemberID(g.describeMember(p.Member))), others(count))
 	d.Advice = "Read the consumer's log. The cause can be any later message, the consumer, or what it depends on."
 	if p.Offset < 0 {
 		d.Summary = fmt.Sprintf("Partition %d of %s has no committed offset%s, although %s from offset %d on waited "+
 			"for up to %s%s.", p.Partition, p.Topic, on(model.MemberID(g.describeMember(p.Member))),
-			FormatMessages(Waiting(p)), d.Message.Offset, FormatDuration(d.Duration), others(count))
+			formatMessages(Waiting(p)), d.Message.Offset, formatDuration(d.Duration), others(count))
 		d.Advice = "Read the consumer's log. It may fail or hang at any message of the partition, or have skipped " +
 			"these after a restart because of auto.offset.reset=latest."
 	}
@@ -368,7 +368,7 @@ func (g group) stuck(p *call.GroupPartition, count int) *Diagnosis {
 }
 
 func (g group) lateCommit() *Diagnosis {
-	p, count := g.worst(AlarmAfter, func(p *call.GroupPartition) time.Duration {
+	p, count := g.worst(alarmAfter, func(p *call.GroupPartition) time.Duration {
 		if g.unreadFor(p) > 0 { // the wait began before the session of a dead consumer ended
 			return 0
 		}
@@ -380,13 +380,13 @@ func (g group) lateCommit() *Diagnosis {
 	d := aboutPartition(Behind, p)
 	d.Duration = g.uncommittedFor(p)
 	d.Summary = fmt.Sprintf("Partition %d of %s has waited at offset %d for %s%s, with %s to commit.", p.Partition,
-		p.Topic, d.Message.Offset, FormatDuration(d.Duration), on(model.MemberID(g.describeMember(p.Member))),
-		FormatMessages(Waiting(p)))
+		p.Topic, d.Message.Offset, formatDuration(d.Duration), on(model.MemberID(g.describeMember(p.Member))),
+		formatMessages(Waiting(p)))
 	return d
 }
 
 func (g group) noConsumer() *Diagnosis {
-	p, count := g.worst(AlarmAfter, g.unreadFor)
+	p, count := g.worst(alarmAfter, g.unreadFor)
 	if p == nil {
 		return nil
 	}
@@ -394,7 +394,7 @@ func (g group) noConsumer() *Diagnosis {
 	d.Duration = g.unreadFor(p)
 	if len(g.Members) > 0 {
 		d.Summary = fmt.Sprintf("No member reads partition %d of %s%s, with %s waiting for up to %s.", p.Partition, p.Topic,
-			others(count), FormatMessages(Waiting(p)), FormatDuration(g.age(p)))
+			others(count), formatMessages(Waiting(p)), formatDuration(g.age(p)))
 		d.Advice = g.adviseReset() + fmt.Sprintf("Subscribe a consumer to that topic, or delete the group's offsets "+
 			"for it with `tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
 		isRead := func(other call.GroupPartition) bool { return other.Topic == p.Topic && other.Member != "" }
@@ -405,8 +405,8 @@ func (g group) noConsumer() *Diagnosis {
 		return d
 	}
 	oldest, _ := g.worst(0, g.age)
-	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", FormatMessages(g.lag()),
-		FormatDuration(g.age(oldest)))
+	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", formatMessages(g.lag()),
+		formatDuration(g.age(oldest)))
 	d.Advice = g.adviseReset() + "Start a consumer, or delete the group if nothing needs it."
 	return d
 }
@@ -416,7 +416,7 @@ func (g group) behind() *Diagnosis {
 	if t.partitions == 0 {
 		return nil
 	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(FormatMessages(g.lag()))}
+	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(formatMessages(g.lag()))}
 	if t.all.Window == 0 {
 		d.Summary += "; its rates are still being measured."
 		return d
@@ -432,7 +432,7 @@ func (g group) fallingBehind() *Diagnosis {
 		return nil
 	}
 	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates()}
-	d.Summary = "The consumers are too slow, " + t.describe(FormatMessages(g.lag())) + ": " +
+	d.Summary = "The consumers are too slow, " + t.describe(formatMessages(g.lag())) + ": " +
 		d.Rates.Describe("committed") + "."
 	d.Advice = "Add consumers, or speed up the handler."
 	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
@@ -441,9 +441,9 @@ func (g group) fallingBehind() *Diagnosis {
 		d.Advice = allPartitionsBusy
 	}
 	// The rates end with the last commit, so they stay the same while a handler hangs.
-	if p, count := g.worst(AlarmAfter, g.stoppedFor()); count > 0 {
+	if p, count := g.worst(alarmAfter, g.stoppedFor()); count > 0 {
 		d.Advice = fmt.Sprintf("Partition %d of %s has had no commit for %s%s. %s%s", p.Partition, p.Topic,
-			FormatDuration(g.uncommittedFor(p)), on(model.MemberID(g.describeMember(p.Member))), unlessItHangs, d.Advice)
+			formatDuration(g.uncommittedFor(p)), on(model.MemberID(g.describeMember(p.Member))), unlessItHangs, d.Advice)
 	}
 	return d
 }
@@ -476,7 +476,7 @@ func (g group) unmeasured() *Diagnosis {
 		if Waiting(p) > 0 && p.Backlog.OldestTime == 0 {
 			return &Diagnosis{Cause: Unknown, Summary: fmt.Sprintf(
 				"Partition %d of %s has a lag of %s, whose age could not be read.",
-				p.Partition, p.Topic, FormatMessages(Waiting(p)))}
+				p.Partition, p.Topic, formatMessages(Waiting(p)))}
 		}
 	}
 	return nil
@@ -487,7 +487,7 @@ func (g group) unknown() *Diagnosis {
 		return nil
 	}
 	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + FormatMessages(g.lag()) + "; the coordinator has reported no details.",
+		Summary: "The lag is " + formatMessages(g.lag()) + "; the coordinator has reported no details.",
 		Advice:  adviceWithoutHealth}
 }
 

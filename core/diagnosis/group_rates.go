@@ -105,7 +105,7 @@ func withoutGaps(p *call.GroupPartition, a call.Advance) call.Advance {
 
 // trend describes the consumers that are behind. Each partition's counts are scaled to the longest window.
 func (g group) trend() (t backlogTrend) {
-	var flow Flow
+	var flow flow
 	var commitRate, publishRate float64
 	for _, c := range g.consumersBehind() {
 		t.partitions += len(c.partitions)

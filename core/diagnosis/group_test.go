@@ -139,7 +139,7 @@ func TestSpareMembers(t *testing.T) {
 func TestEveryStuckMemberHasAnAlarm(t *testing.T) {
 	d := stuckGroup()
 	second, healthy := d.Partitions[0], d.Partitions[0]
-	second.Member, second.Progress.UnchangedFor = "mail-2", GroupStuckAfter
+	second.Member, second.Progress.UnchangedFor = "mail-2", groupStuckAfter
 	healthy.Member, healthy.Offset = "mail-3", 100
 	d.Partitions = append(d.Partitions, second, healthy)
 	if found := OfGroupMembers(d); len(found) != 2 || found["mail-2"] == nil || !found["mail-2"].Alarm {

@@ -63,13 +63,13 @@ func (s *subject) hung(p *call.SubscriptionPartition, count int) *Diagnosis {
 func (s *subject) hungCall(c handlerCall, count int) *Diagnosis {
 	d := &Diagnosis{Cause: Hung, Message: &c.First, MessageIsCause: c.Messages == 1, Member: c.member, Duration: c.For}
 	d.Summary = fmt.Sprintf("The handler of %s%s does not end: running for %s%s.", describeCall(c), others(count),
-		FormatDuration(c.For), on(c.member))
+		formatDuration(c.For), on(c.member))
 	remedy := "Restart that consumer"
 	if s.isPush() {
 		remedy = "Check the push endpoint"
 	}
 	d.Advice = fmt.Sprintf("%s, or raise --stuck-after if jobs can take more than %s.", remedy,
-		FormatDuration(s.stuckAfter))
+		formatDuration(s.stuckAfter))
 	// If what the handlers depend on hangs, each message would hang in turn.
 	if othersSucceed := s.nothingAdvancedFor < c.For/2; !othersSucceed {
 		d.Summary += " No other message succeeds either."
@@ -91,17 +91,17 @@ func describeCall(c handlerCall) string {
 func (s *subject) holding(m *call.MemberState, heldFor time.Duration) *Diagnosis {
 	d := &Diagnosis{Cause: Hung, Duration: heldFor}
 	d.Advice = "Read the consumer's log: a handler may hang, or its acks may not arrive. " +
-		"Raise --stuck-after if jobs can take more than " + FormatDuration(s.stuckAfter) + "."
+		"Raise --stuck-after if jobs can take more than " + formatDuration(s.stuckAfter) + "."
 	if m == nil {
-		d.Summary = "A consumer has held a message for " + FormatDuration(heldFor) + " without finishing it."
+		d.Summary = "A consumer has held a message for " + formatDuration(heldFor) + " without finishing it."
 		return d
 	}
 	d.Member = m.ID
-	holds := fmt.Sprintf("Member %s holds %s", m.ID, FormatMessages(m.Leased))
+	holds := fmt.Sprintf("Member %s holds %s", m.ID, formatMessages(m.Leased))
 	if unfinishedFor := m.Health.UnfinishedFor; unfinishedFor >= s.noticeAfter {
-		d.Summary = holds + " and has finished none for " + FormatDuration(unfinishedFor) + "."
+		d.Summary = holds + " and has finished none for " + formatDuration(unfinishedFor) + "."
 	} else {
-		d.Summary = holds + ", and has not finished one of them for " + FormatDuration(heldFor) + "."
+		d.Summary = holds + ", and has not finished one of them for " + formatDuration(heldFor) + "."
 	}
 	return d
 }
@@ -119,7 +119,7 @@ func (s *subject) running() *Diagnosis {
 		return d
 	}
 	return &Diagnosis{Cause: Running, Message: &c.First, Member: c.member, Duration: c.For,
-		Summary: fmt.Sprintf("The handler of %s has been running for %s%s.", describeCall(c), FormatDuration(c.For),
+		Summary: fmt.Sprintf("The handler of %s has been running for %s%s.", describeCall(c), formatDuration(c.For),
 			on(c.member))}
 }
 

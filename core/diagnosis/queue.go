@@ -11,7 +11,7 @@ import (
 
 // standingQueue sums the partitions that have a trend.
 type standingQueue struct {
-	flow   Flow    // during the trend's window
+	flow   flow    // during the trend's window
 	queued float64 // see countQueued
 
 	// These cover the newer half of the backlog's age; see call.PublishWindow.

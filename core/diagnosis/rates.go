@@ -21,8 +21,8 @@ const (
 	maxCatchUp = 365 * 24 * time.Hour
 )
 
-// Flow is what has happened during one window in the partitions that are behind.
-type Flow struct {
+// flow is what has happened during one window in the partitions that are behind.
+type flow struct {
 	Window           time.Duration
 	Acked, Published uint64
 	Backlog          uint64
@@ -31,7 +31,7 @@ type Flow struct {
 }
 
 // IsGrowing reports whether the backlog has grown by more than chance, and still grows.
-func (f Flow) IsGrowing() bool {
+func (f flow) IsGrowing() bool {
 	return f.Published > f.Acked && max(float64(f.Published-f.Acked), f.LongGrowth) >= minMessages
 }
 
@@ -41,7 +41,7 @@ func growth(handled call.Advance, published uint64, per time.Duration) float64 {
 }
 
 // Rates returns the rates of a flow whose Window is not 0.
-func (f Flow) Rates() *Rates {
+func (f flow) Rates() *Rates {
 	seconds := f.Window.Seconds()
 	r := &Rates{Acks: float64(f.Acked) / seconds, Publishes: float64(f.Published) / seconds}
 	if f.Acked > f.Published {
@@ -57,7 +57,7 @@ func (r *Rates) Describe(verb string) string {
 	if r.CatchUpIn == 0 {
 		return text + ", so it does not catch up"
 	}
-	return text + ", so it catches up in " + FormatDuration(r.CatchUpIn)
+	return text + ", so it catches up in " + formatDuration(r.CatchUpIn)
 }
 
 // backlogTrend describes the partitions that are behind.
@@ -65,7 +65,7 @@ type backlogTrend struct {
 	partitions int
 	age        time.Duration
 	// steady leaves out the partitions that one message holds up, until that message is an alarm by itself.
-	all, steady           Flow
+	all, steady           flow
 	undelivered, returned uint64
 	queue                 standingQueue
 }
@@ -83,7 +83,7 @@ func (t backlogTrend) isBad(chronicAfter time.Duration) bool {
 }
 
 func (t backlogTrend) describe(backlog string) string {
-	return fmt.Sprintf("%s and %s behind", backlog, FormatDuration(t.age))
+	return fmt.Sprintf("%s and %s behind", backlog, formatDuration(t.age))
 }
 
 func (s *subject) trend() backlogTrend {
@@ -97,7 +97,7 @@ func (s *subject) trend() backlogTrend {
 	if count == 0 || s.isUnattended() || s.isWaitingToPush() {
 		return backlogTrend{}
 	}
-	empty := Flow{Window: s.health.Window}
+	empty := flow{Window: s.health.Window}
 	t := backlogTrend{partitions: count, age: age(oldest), all: empty, steady: empty}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
@@ -142,7 +142,7 @@ func (s *subject) fallingBehind() *Diagnosis {
 		return s.overdue()
 	}
 	t := s.trend()
-	if !t.isBad(2 * max(s.stuckAfter, AlarmAfter)) {
+	if !t.isBad(2 * max(s.stuckAfter, alarmAfter)) {
 		return nil
 	}
 	d := cmp.Or(s.limited(), s.tooSlow(t))
@@ -168,7 +168,7 @@ func (s *subject) overdue() *Diagnosis {
 	}
 	d.Duration = s.age(oldest)
 	d.Summary = strings.TrimSpace(fmt.Sprintf("A message has waited for %s, and the limit is %s. %s",
-		FormatDuration(d.Duration), FormatDuration(s.settings.MaxBacklogWait), d.Summary))
+		formatDuration(d.Duration), formatDuration(s.settings.MaxBacklogWait), d.Summary))
 	return d
 }
 
@@ -178,7 +178,7 @@ func (s *subject) tooSlow(t backlogTrend) *Diagnosis {
 	d.Summary = "The consumers are too slow, " + t.describe(backlog) + ": " + d.Rates.Describe("acked") + "."
 	if t.returned > t.all.Acked {
 		d.Summary = fmt.Sprintf("Retries slow the subscription, which is %s: %d deliveries failed in the last %s, while %s.",
-			t.describe(backlog), t.returned, FormatDuration(t.all.Window), d.Rates.Describe("acked"))
+			t.describe(backlog), t.returned, formatDuration(t.all.Window), d.Rates.Describe("acked"))
 		d.Advice = "Find out why messages fail or pass the ack deadline. More consumers may not help."
 	}
 	return d
@@ -201,7 +201,7 @@ func (s *subject) behind() *Diagnosis {
 	return d
 }
 
-func (f *Flow) add(p *call.SubscriptionPartition, age time.Duration) {
+func (f *flow) add(p *call.SubscriptionPartition, age time.Duration) {
 	f.Acked += p.Health.Completed
 	published := p.Published
 	if p.Health.Deferred {

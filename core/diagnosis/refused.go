@@ -20,7 +20,7 @@ type Refusal struct {
 
 // String is a clause for a summary or an error.
 func (r Refusal) String() string {
-	return fmt.Sprintf("a consumer was refused %s ago: %s", FormatDuration(r.Age), oneLine(r.Reason))
+	return fmt.Sprintf("a consumer was refused %s ago: %s", formatDuration(r.Age), oneLine(r.Reason))
 }
 
 // AmendSubscription returns the diagnosis of a subscription, given the one without the refusal.
@@ -48,7 +48,7 @@ func (r Refusal) AmendSubscription(d Diagnosis, result *call.GetSubscriptionResu
 func (r Refusal) AmendGroup(d Diagnosis, g *call.GroupDescription) Diagnosis {
 	lacksConsumer := len(g.Members) == 0 || d.Cause == NoConsumer
 	wasReadSince := slices.ContainsFunc(g.Partitions, func(p call.GroupPartition) bool {
-		return p.Progress.UnattendedFor > 0 && r.Age > p.Progress.UnattendedFor+AlarmAfter
+		return p.Progress.UnattendedFor > 0 && r.Age > p.Progress.UnattendedFor+alarmAfter
 	})
 	// Only the subscriptions of a share group know when it was last used.
 	if !lacksConsumer || wasReadSince || len(g.Subscriptions) > 0 {
@@ -64,7 +64,7 @@ func (r Refusal) amend(d Diagnosis, backlog uint64, advice string) Diagnosis {
 	}
 	waiting := "No consumer is reading"
 	if backlog > 0 {
-		waiting += ", with " + FormatMessages(backlog) + " waiting"
+		waiting += ", with " + formatMessages(backlog) + " waiting"
 	}
 	d.Cause = Refused
 	d.Summary = sentence(waiting + ", and " + r.String())

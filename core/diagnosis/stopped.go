@@ -107,10 +107,10 @@ func (s *subject) standstill(p *call.SubscriptionPartition) (lasted, allowed tim
 		return min(s.age(p), s.health.UnattendedFor), s.alarmAfter
 	}
 	// A pull can take seconds, for example after an election, so a short stuck_after does not apply here.
-	if unpulledFor := s.unpulledFor(p); unpulledFor >= AlarmAfter {
-		return unpulledFor, AlarmAfter
+	if unpulledFor := s.unpulledFor(p); unpulledFor >= alarmAfter {
+		return unpulledFor, alarmAfter
 	}
-	longest := max(MaxExcuse, 2*s.stuckAfter)
+	longest := max(maxExcuse, 2*s.stuckAfter)
 	if s.retriesAsPlanned(p) {
 		if backlogOf(p) == 1 {
 			return 0, longest
@@ -150,7 +150,7 @@ func (s *subject) explainStandstill(p *call.SubscriptionPartition, count int) *D
 	lasted, _ := s.standstill(p)
 	d := &Diagnosis{Duration: lasted, Member: p.Owner}
 	d.Summary = fmt.Sprintf("Partition %d%s has not advanced for %s, with %s waiting", p.Partition, others(count),
-		FormatDuration(lasted), s.formatBacklog(backlogOf(p)))
+		formatDuration(lasted), s.formatBacklog(backlogOf(p)))
 	limit, holder := s.stoppedByLimit(), s.member(p.Health.Running.Member)
 	switch {
 	case p.Health.Deferred:
@@ -180,7 +180,7 @@ func (s *subject) stuck(p *call.SubscriptionPartition, count int) *Diagnosis {
 	} else if s.isShared() {
 		subject = fmt.Sprintf("Offset %d of partition %d has been failing for", d.Message.Offset, p.Partition)
 	}
-	d.Summary = sentence(fmt.Sprintf("%s %s%s: %s", subject, FormatDuration(d.Duration), others(count),
+	d.Summary = sentence(fmt.Sprintf("%s %s%s: %s", subject, formatDuration(d.Duration), others(count),
 		describeAttempt(failed)))
 	// A lease also ends for a message that has only waited in a buffer.
 	hasFailedItself := failed.Cause == "nacked" && failed.Attempts >= aloneFrom
@@ -210,7 +210,7 @@ func (s *subject) retrying() *Diagnosis {
 	}
 	d := failedMessage(Retrying, p)
 	d.Summary = sentence(fmt.Sprintf("Offset %d of partition %d first failed %s ago%s: %s", d.Message.Offset, p.Partition,
-		FormatDuration(d.Duration), others(count), describeAttempt(&p.Health.Failed)))
+		formatDuration(d.Duration), others(count), describeAttempt(&p.Health.Failed)))
 	return d
 }
 

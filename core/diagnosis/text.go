@@ -10,8 +10,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// FormatDuration rounds a duration down to the unit that a person would say.
-func FormatDuration(d time.Duration) string {
+// formatDuration rounds a duration down to the unit that a person would say.
+func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < time.Second:
@@ -26,8 +26,8 @@ func FormatDuration(d time.Duration) string {
 	return fmt.Sprintf("%dd", d/day)
 }
 
-// FormatMessages returns a count with its noun.
-func FormatMessages(n uint64) string {
+// formatMessages returns a count with its noun.
+func formatMessages(n uint64) string {
 	if n == 1 {
 		return "1 message"
 	}
@@ -36,9 +36,9 @@ func FormatMessages(n uint64) string {
 
 func formatBound(n uint64, atMost bool) string {
 	if atMost {
-		return "at most " + FormatMessages(n)
+		return "at most " + formatMessages(n)
 	}
-	return FormatMessages(n)
+	return formatMessages(n)
 }
 
 // formatBacklog returns a count of unacknowledged offsets, which need not all have a message for the subscription.

@@ -15,7 +15,7 @@ import (
 // pausedTooLong leaves a pause with an end to its operator, unless the backlog may not wait that long.
 func (s *subject) pausedTooLong() *Diagnosis {
 	pause := s.health.Pause
-	isForgotten := pause.Remaining == 0 && pause.For >= max(MaxExcuse, s.settings.MaxBacklogWait)
+	isForgotten := pause.Remaining == 0 && pause.For >= max(maxExcuse, s.settings.MaxBacklogWait)
 	if !isForgotten && !s.isOverdue() {
 		return nil
 	}
@@ -25,12 +25,12 @@ func (s *subject) pausedTooLong() *Diagnosis {
 func (s *subject) paused() *Diagnosis {
 	pause := s.health.Pause
 	d := &Diagnosis{Cause: Paused, Duration: pause.For}
-	d.Summary = "Delivery was paused " + FormatDuration(pause.For) + " ago"
+	d.Summary = "Delivery was paused " + formatDuration(pause.For) + " ago"
 	if pause.By != "" {
 		d.Summary += " by " + oneLine(pause.By)
 	}
 	if pause.Remaining > 0 {
-		d.Summary += " and resumes in " + FormatDuration(pause.Remaining)
+		d.Summary += " and resumes in " + formatDuration(pause.Remaining)
 	}
 	d.Summary += ", with " + s.formatBacklog(s.backlog) + " unacknowledged."
 	d.Advice = fmt.Sprintf("Resume it with `tapedeck subscription resume %s`.", s.ref)
@@ -93,16 +93,16 @@ func (s *subject) noConsumer() *Diagnosis {
 		d.Advice = "A Pub/Sub client has removed the push endpoint. Set one again, or start a consumer."
 	}
 	if oldest, _ := s.worst(0, s.age); oldest != nil {
-		d.Summary += " for up to " + FormatDuration(s.age(oldest))
+		d.Summary += " for up to " + formatDuration(s.age(oldest))
 		d.Duration = min(s.age(oldest), s.health.UnattendedFor)
 		// A consumer that works past its ack deadline has neither a session nor a lease, but still sends acks.
 		if d.Duration < s.alarmAfter && s.health.UnattendedFor < s.age(oldest) {
-			d.Summary += ", but the subscription was in use " + FormatDuration(s.health.UnattendedFor) + " ago"
+			d.Summary += ", but the subscription was in use " + formatDuration(s.health.UnattendedFor) + " ago"
 			d.Advice = "If a consumer is running, check that it pulls or extends its leases within the ack deadline."
 		}
 	}
 	if wait := s.settings.MaxBacklogWait; wait > 0 && !s.isOverdue() {
-		d.Summary += ", of the " + FormatDuration(wait) + " that they may wait"
+		d.Summary += ", of the " + formatDuration(wait) + " that they may wait"
 		d.Advice = ""
 	}
 	d.Summary += "."
@@ -132,7 +132,7 @@ func (s *subject) isBusy(m *call.MemberState) bool {
 // notPulling cannot tell a consumer that has stopped from one whose node does not reach the partition.
 func (s *subject) notPulling(p *call.SubscriptionPartition, count int) *Diagnosis {
 	waited := s.unpulledFor(p)
-	if waited < AlarmAfter {
+	if waited < alarmAfter {
 		return nil
 	}
 	who := "no member pulls, or the pulls fail"
@@ -142,7 +142,7 @@ func (s *subject) notPulling(p *call.SubscriptionPartition, count int) *Diagnosi
 	return &Diagnosis{Cause: NoConsumer, Member: p.Owner, Duration: waited,
 		Message: &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor},
 		Summary: fmt.Sprintf("Partition %d%s has had no delivery for %s: %s.", p.Partition, others(count),
-			FormatDuration(waited), who),
+			formatDuration(waited), who),
 		Advice: "Read the consumer's log. If its pulls fail, check with `tapedeck cluster status` on its node " +
 			"whether that reaches the others."}
 }
@@ -159,7 +159,7 @@ func (s *subject) delayed() *Diagnosis {
 	}
 	return &Diagnosis{Cause: Delayed, Message: &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor},
 		Summary: fmt.Sprintf("Offset %d of partition %d%s is delivered again in %s, as its consumer has asked.", p.Cursor,
-			p.Partition, others(count), FormatDuration(p.Obstacle.Delay))}
+			p.Partition, others(count), formatDuration(p.Obstacle.Delay))}
 }
 
 // limited finds a limit that holds messages back.
@@ -219,7 +219,7 @@ func (s *subject) slowedByLimit() *Diagnosis {
 		return nil
 	}
 	return &Diagnosis{Cause: Limit, Advice: s.adviseOnLimit(name),
-		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, FormatMessages(allowed))}
+		Summary: fmt.Sprintf("The limit %s allows only %s in flight", name, formatMessages(allowed))}
 }
 
 func (s *subject) adviseOnLimit(name string) string {

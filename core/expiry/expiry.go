@@ -9,12 +9,12 @@ import (
 const (
 	minLifetime = 7 * 24 * time.Hour
 	maxPeriod   = 21 * 24 * time.Hour
-	// MaxNotices bounds the notices of one Kind, and so the series of the metric.
-	MaxNotices = 20
+	// maxNotices bounds the notices of one Kind, and so the series of the metric.
+	maxNotices = 20
 )
 
-// Period returns for how long before its expiry something with this lifetime is reported; 0 means not at all.
-func Period(lifetime time.Duration) time.Duration {
+// period returns for how long before its expiry something with this lifetime is reported; 0 means not at all.
+func period(lifetime time.Duration) time.Duration {
 	if lifetime < minLifetime {
 		return 0
 	}
@@ -22,7 +22,7 @@ func Period(lifetime time.Duration) time.Duration {
 }
 
 // IsNear reports whether something with this lifetime and so much time left is in its notice period.
-func IsNear(lifetime, left time.Duration) bool { return left > 0 && left <= Period(lifetime) }
+func IsNear(lifetime, left time.Duration) bool { return left > 0 && left <= period(lifetime) }
 
 // Kind is the value of the metric's label.
 type Kind string
@@ -44,7 +44,7 @@ type Notice struct {
 // Notices are the most urgent notices of one Kind, soonest first, with one for each name.
 type Notices []Notice
 
-// Add inserts a notice, unless there is an earlier one with its name or there are MaxNotices earlier ones.
+// Add inserts a notice, unless there is an earlier one with its name or there are maxNotices earlier ones.
 func (list *Notices) Add(name string, left time.Duration) {
 	if i := slices.IndexFunc(*list, func(n Notice) bool { return n.Name == name }); i >= 0 {
 		left = min(left, (*list)[i].Left)
@@ -55,5 +55,5 @@ func (list *Notices) Add(name string, left time.Duration) {
 		return cmp.Or(cmp.Compare(a.Left, b.Left), cmp.Compare(a.Name, b.Name))
 	})
 	*list = slices.Insert(*list, i, notice)
-	*list = (*list)[:min(len(*list), MaxNotices)]
+	*list = (*list)[:min(len(*list), maxNotices)]
 }

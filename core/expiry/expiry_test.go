@@ -59,7 +59,7 @@ func TestNoticesKeepTheMostUrgentNames(t *testing.T) {
 	list.Add("n999", day)
 	list.Add("n990", 1)
 	want := Notices{{"n990", 1}, {"n999", 1001}, {"n998", 1002}}
-	if len(list) != MaxNotices || !slices.Equal(list[:3], want) || list[MaxNotices-1].Name != "n980" {
+	if len(list) != maxNotices || !slices.Equal(list[:3], want) || list[maxNotices-1].Name != "n980" {
 		t.Errorf("got %v", list)
 	}
 }
@@ -70,11 +70,11 @@ func TestRecentIsBoundedAndForgets(t *testing.T) {
 		r.Note(i, now)
 	}
 	later := now + model.Wall(inUseFor)
-	if len(r.seen) != maxRecent || !r.InUse(0, later-1) || r.InUse(0, later) {
+	if len(r.seen) != maxRecent || !r.inUse(0, later-1) || r.inUse(0, later) {
 		t.Errorf("%d entries, or the first one is not in use for exactly an hour", len(r.seen))
 	}
 	r.Note(-1, later)
-	if len(r.seen) != 1 || !r.InUse(-1, later) {
+	if len(r.seen) != 1 || !r.inUse(-1, later) {
 		t.Errorf("%d entries after an hour", len(r.seen))
 	}
 }

@@ -29,15 +29,15 @@ func (r *Recent[K]) Note(credential K, now model.Wall) {
 	}
 	if time.Duration(now-r.pruned).Abs() >= pruneEvery {
 		r.pruned = now
-		maps.DeleteFunc(r.seen, func(k K, _ model.Wall) bool { return !r.InUse(k, now) }) // order: independent deletions
+		maps.DeleteFunc(r.seen, func(k K, _ model.Wall) bool { return !r.inUse(k, now) }) // order: independent deletions
 	}
 	if _, known := r.seen[credential]; known || len(r.seen) < maxRecent {
 		r.seen[credential] = now
 	}
 }
 
-// InUse reports whether a credential was presented in the last hour.
-func (r *Recent[K]) InUse(credential K, now model.Wall) bool {
+// inUse reports whether a credential was presented in the last hour.
+func (r *Recent[K]) inUse(credential K, now model.Wall) bool {
 	at, known := r.seen[credential]
 	return known && time.Duration(now-at) < inUseFor
 }
@@ -45,7 +45,7 @@ func (r *Recent[K]) InUse(credential K, now model.Wall) bool {
 // Each calls f for the credentials in use, in no particular order.
 func (r *Recent[K]) Each(now model.Wall, f func(K)) {
 	for credential := range r.seen { // order: callers add to Notices, which sorts
-		if r.InUse(credential, now) {
+		if r.inUse(credential, now) {
 			f(credential)
 		}
 	}

@@ -23,7 +23,7 @@
 //     one replica leaves out the others would leave out, too.
 //   - An attribute that a message lacks equals no text and begins with none, so
 //     != holds of it; has(…) tells it from an empty one. CEL calls that an error.
-//   - A filter has at most MaxBytes and nests at most MaxDepth deep, so deciding
+//   - A filter has at most maxBytes and nests at most maxDepth deep, so deciding
 //     takes bounded time and stack.
 //
 // # Units

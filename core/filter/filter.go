@@ -10,8 +10,8 @@ import (
 
 // Limits of a filter.
 const (
-	MaxBytes = 4096
-	MaxDepth = 32 // of parentheses and negations within each other
+	maxBytes = 4096
+	maxDepth = 32 // of parentheses and negations within each other
 )
 
 // Filter decides which messages are wanted. It never changes.

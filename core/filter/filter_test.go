@@ -80,9 +80,9 @@ func TestErrorsNameThePlace(t *testing.T) {
 		{`!attributes.a == "b"`, 15, "!(…)"},
 		{`(attributes.a == "b"`, 21, "expected )"},
 		{`attributes.a in []`, 18, "expected a quoted string"},
-		{strings.Repeat("(", MaxDepth+1) + "true", MaxDepth + 2, "nested parentheses"},
-		{strings.Repeat("!", MaxDepth+1) + "true", MaxDepth + 1, "nested parentheses"},
-		{strings.Repeat(" ", MaxBytes) + "true", MaxBytes + 1, "at most"},
+		{strings.Repeat("(", maxDepth+1) + "true", maxDepth + 2, "nested parentheses"},
+		{strings.Repeat("!", maxDepth+1) + "true", maxDepth + 1, "nested parentheses"},
+		{strings.Repeat(" ", maxBytes) + "true", maxBytes + 1, "at most"},
 		{"attributes.a == \"\xff\"", 1, "UTF-8"},
 	} {
 		_, err := Parse(c.filter)
@@ -95,7 +95,7 @@ func TestErrorsNameThePlace(t *testing.T) {
 			t.Errorf("%s: got %v, want character %d and %q", c.filter, e, c.at, c.what)
 		}
 	}
-	if _, err := Parse(strings.Repeat("!", MaxDepth) + "true"); err != nil {
+	if _, err := Parse(strings.Repeat("!", maxDepth) + "true"); err != nil {
 		t.Error(err)
 	}
 }

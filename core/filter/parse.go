@@ -22,9 +22,9 @@ func (e *Error) Error() string { return fmt.Sprintf("at character %d: %s", e.At,
 func Parse(text string) (*Filter, error) {
 	p := &parser{text: text}
 	switch {
-	case len(text) > MaxBytes:
-		return nil, &Error{MaxBytes + 1, fmt.Sprintf("a filter can have at most %d bytes; this one has %d",
-			MaxBytes, len(text))}
+	case len(text) > maxBytes:
+		return nil, &Error{maxBytes + 1, fmt.Sprintf("a filter can have at most %d bytes; this one has %d",
+			maxBytes, len(text))}
 	case !utf8.ValidString(text):
 		return nil, &Error{1, "the filter is not UTF-8"}
 	}
@@ -190,8 +190,8 @@ func (p *parser) expect(value string) {
 
 // deeper guards whatever contains itself.
 func (p *parser) deeper() bool {
-	if p.depth++; p.depth > MaxDepth {
-		p.fail("more than %d nested parentheses or negations", MaxDepth)
+	if p.depth++; p.depth > maxDepth {
+		p.fail("more than %d nested parentheses or negations", maxDepth)
 		return false
 	}
 	return true

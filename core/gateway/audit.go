@@ -37,7 +37,7 @@ func (g *Gateway) Audit(a *audit.Report) {
 	}
 	g.lookups.Audit(a)
 	g.redrives.Audit(a, "redrives")
-	a.Pending("renewals of producer names", g.names.Renewals())
+	a.Pending("renewals of producer names", g.names.renewals())
 	a.Pending("requests", len(g.requests))
 }
 

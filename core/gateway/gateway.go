@@ -71,10 +71,10 @@ type Gateway struct {
 	redrives   nodelimit.Budget
 
 	window appendWindow
-	names  ProducerNames
+	names  producerNames
 
-	topicPager        Pager[model.Topic]
-	subscriptionPager Pager[model.Subscription]
+	topicPager        pager[model.Topic]
+	subscriptionPager pager[model.Subscription]
 }
 
 // New makes a gateway.

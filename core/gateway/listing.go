@@ -18,13 +18,13 @@ import (
 // maxIndexes bounds the orders of one list. The product has fewer.
 const maxIndexes = 16
 
-// Pager has the indexes of one of the catalog's lists. The zero value is ready.
-type Pager[T any] struct {
+// pager has the indexes of one of the catalog's lists. The zero value is ready.
+type pager[T any] struct {
 	indexes map[indexID[T]]*index[T]
 }
 
-// PageQuery is a page with the conditions that the node adds.
-type PageQuery[T any] struct {
+// pageQuery is a page with the conditions that the node adds.
+type pageQuery[T any] struct {
 	call.CatalogPage[T]
 	// TopicOf, if set, limits the page to the items for which it returns Topic. It is the same for all queries.
 	TopicOf func(*T) model.TopicID
@@ -54,7 +54,7 @@ func compareEntries[T any](a, b entry[T]) int {
 }
 
 // Page returns copies of the items that q selects. q must have an order.
-func (p *Pager[T]) Page(list []*T, q PageQuery[T]) (page []T) {
+func (p *pager[T]) Page(list []*T, q pageQuery[T]) (page []T) {
 	entries := p.indexFor(list, q).entries
 	first := sort.Search(len(entries), func(i int) bool {
 		e := entries[i]
@@ -72,7 +72,7 @@ func (p *Pager[T]) Page(list []*T, q PageQuery[T]) (page []T) {
 	return page
 }
 
-func (p *Pager[T]) indexFor(list []*T, q PageQuery[T]) *index[T] {
+func (p *pager[T]) indexFor(list []*T, q pageQuery[T]) *index[T] {
 	id := indexID[T]{q.Order, q.TopicOf != nil}
 	x := p.indexes[id]
 	if x == nil {
@@ -90,7 +90,7 @@ func (p *Pager[T]) indexFor(list []*T, q PageQuery[T]) *index[T] {
 }
 
 // renew computes keys only for new items, because a key can take a hash.
-func (x *index[T]) renew(list []*T, q PageQuery[T]) {
+func (x *index[T]) renew(list []*T, q pageQuery[T]) {
 	keys := make(map[*T]string, len(x.entries))
 	for _, e := range x.entries {
 		keys[e.item] = e.key

@@ -17,7 +17,7 @@ func (o byAlias) Key(s *model.Subscription) string {
 	return s.Alias
 }
 
-type query = PageQuery[model.Subscription]
+type query = pageQuery[model.Subscription]
 
 func aliases(page []model.Subscription) (names []string) {
 	for _, s := range page {
@@ -29,7 +29,7 @@ func aliases(page []model.Subscription) (names []string) {
 func TestPage(t *testing.T) {
 	list := []*model.Subscription{{Topic: 2, Alias: "q/a"}, {Topic: 1}, {Topic: 1, Alias: "p/c"},
 		{Topic: 2, Alias: "p/hidden"}, {Topic: 2, Alias: "p/z"}, {Topic: 1, Alias: "o/a"}, {Topic: 3, Alias: "p/b"}}
-	var pager Pager[model.Subscription]
+	var pager pager[model.Subscription]
 	order := byAlias{new(int)}
 	for _, row := range []struct {
 		prefix, after string
@@ -63,7 +63,7 @@ func TestAllPagesTogetherLookAtEachItemOnce(t *testing.T) {
 	for i := range items {
 		list = append(list, &model.Subscription{Alias: fmt.Sprint(i)})
 	}
-	var pager Pager[model.Subscription]
+	var pager pager[model.Subscription]
 	keys, looks := 0, 0
 	q := query{IsVisible: func(*model.Subscription) bool { looks++; return true }}
 	q.Order, q.Limit = byAlias{&keys}, 10

@@ -38,7 +38,7 @@ func (g *Gateway) listTopics(rq *request, c *call.ListTopics) {
 		var listed []*model.Topic
 		switch {
 		case c.Page.Order != nil:
-			query := PageQuery[model.Topic]{CatalogPage: c.Page, IsVisible: isVisible}
+			query := pageQuery[model.Topic]{CatalogPage: c.Page, IsVisible: isVisible}
 			out.Topics = g.topicPager.Page(catalog.Topics(), query)
 		case c.IDs != nil:
 			for _, id := range *c.IDs {
@@ -73,7 +73,7 @@ func (g *Gateway) listSubscriptions(rq *request, c *call.ListSubscriptions) {
 		var listed []*model.Subscription
 		switch {
 		case c.Page.Order != nil:
-			query := PageQuery[model.Subscription]{CatalogPage: c.Page, IsVisible: visibleSubscriptions(requestHost{g, rq})}
+			query := pageQuery[model.Subscription]{CatalogPage: c.Page, IsVisible: visibleSubscriptions(requestHost{g, rq})}
 			if c.Topic != "" {
 				query.Topic = t.ID
 				query.TopicOf = func(s *model.Subscription) model.TopicID { return s.Topic }

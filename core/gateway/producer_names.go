@@ -5,7 +5,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// namesHost implements ProducerNamesHost.
+// namesHost implements producerNamesHost.
 type namesHost struct{ requestHost }
 
 func (h namesHost) OpenName(name string, then func(*call.OpenProducerCallResult)) {

@@ -14,8 +14,8 @@ import (
 // maxRenewals bounds the renewals under way. A producer that finds no room is renewed at a later publish.
 const maxRenewals = 64
 
-// ProducerNamesHost is a gateway, acting for one request.
-type ProducerNamesHost interface {
+// producerNamesHost is a gateway, acting for one request.
+type producerNamesHost interface {
 	Catalog() call.Catalog
 	Reply(result call.ClientResult, err *model.Error)
 	// OpenName opens a name for the request's caller. An error is the request's reply.
@@ -24,14 +24,14 @@ type ProducerNamesHost interface {
 	SendDetached(req call.Request, done func())
 }
 
-// ProducerNames is one gateway's. Its zero value is ready.
-type ProducerNames struct {
+// producerNames is one gateway's. Its zero value is ready.
+type producerNames struct {
 	issuer   int // numbers the name from which anonymous IDs are made; lower ones have no IDs left
 	renewing map[model.ProducerID]bool
 }
 
-// OpenAnonymous replies with a new anonymous ID.
-func (s *ProducerNames) OpenAnonymous(h ProducerNamesHost, c *call.OpenProducerCall) {
+// openAnonymous replies with a new anonymous ID.
+func (s *producerNames) openAnonymous(h producerNamesHost, c *call.OpenProducerCall) {
 	if c.Fence {
 		h.Reply(nil, model.Invalid("fence", "cannot be set with anonymous; only a name has earlier producers"))
 		return
@@ -48,12 +48,12 @@ func (s *ProducerNames) OpenAnonymous(h ProducerNamesHost, c *call.OpenProducerC
 			return
 		}
 		s.issuer = max(s.issuer, number+1)
-		s.OpenAnonymous(h, c)
+		s.openAnonymous(h, c)
 	})
 }
 
 // Due returns the named producer that a publish with the given ID should renew, if any.
-func (s *ProducerNames) Due(c call.Catalog, producer model.ProducerID) (model.ProducerID, bool) {
+func (s *producerNames) Due(c call.Catalog, producer model.ProducerID) (model.ProducerID, bool) {
 	if c == nil || producer == 0 {
 		return 0, false
 	}
@@ -65,7 +65,7 @@ func (s *ProducerNames) Due(c call.Catalog, producer model.ProducerID) (model.Pr
 }
 
 // Renew renews a name that is due. The publish does not wait for it, and after a failure a later one tries again.
-func (s *ProducerNames) Renew(h ProducerNamesHost, id model.ProducerID) {
+func (s *producerNames) Renew(h producerNamesHost, id model.ProducerID) {
 	if s.renewing == nil {
 		s.renewing = map[model.ProducerID]bool{}
 	}
@@ -73,5 +73,5 @@ func (s *ProducerNames) Renew(h ProducerNamesHost, id model.ProducerID) {
 	h.SendDetached(&call.RenewProducer{ID: id}, func() { delete(s.renewing, id) })
 }
 
-// Renewals is the number of renewals under way.
-func (s *ProducerNames) Renewals() int { return len(s.renewing) }
+// renewals is the number of renewals under way.
+func (s *producerNames) renewals() int { return len(s.renewing) }

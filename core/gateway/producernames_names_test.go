@@ -45,7 +45,7 @@ func TestOpenAnonymous(t *testing.T) {
 		"no ID fits":   {results{{ID: 1 << 40, Epoch: 1}, {ID: 1<<40 + 1, Epoch: 1}}, "random", 1<<40 + 1},
 	} {
 		h := &fakeHost{opened: c.opened}
-		new(ProducerNames).OpenAnonymous(h, &call.OpenProducerCall{Name: "random", Anonymous: true})
+		new(producerNames).openAnonymous(h, &call.OpenProducerCall{Name: "random", Anonymous: true})
 		got := h.result.(*call.OpenProducerCallResult)
 		if got.ID != c.want || h.names[len(h.names)-1] != c.lastName {
 			t.Errorf("%s: got %+v after opening %v", name, got, h.names)
@@ -54,7 +54,7 @@ func TestOpenAnonymous(t *testing.T) {
 }
 
 func TestRenewalsAreLimited(t *testing.T) {
-	var s ProducerNames
+	var s producerNames
 	h := &fakeHost{}
 	for publish := range model.ProducerID(4 * maxRenewals) {
 		if id, isDue := s.Due(h.Catalog(), 1+publish/2); isDue {

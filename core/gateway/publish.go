@@ -319,7 +319,7 @@ func (g *Gateway) fetchFrom(rq *request, c *call.Fetch, asked model.Offset) {
 // cannot be fenced is refused before the epoch rises.
 func (g *Gateway) openProducer(rq *request, c *call.OpenProducerCall) {
 	if c.Anonymous {
-		g.names.OpenAnonymous(namesHost{requestHost{g, rq}}, c)
+		g.names.openAnonymous(namesHost{requestHost{g, rq}}, c)
 		return
 	}
 	if !c.Fence {

@@ -62,7 +62,7 @@ func (b *Brokers) Listed() (listed []call.BrokerStatus) {
 // comes only with its recorded leader, wherever the cluster can record one.
 func (b *Brokers) Leader(t *call.TopicRouting, index int) (id, epoch int32) {
 	p := &t.Partitions[index]
-	epoch = EpochsOf(t.ID, p.KafkaLeader.Epoch).Current
+	epoch = epochsOf(t.ID, p.KafkaLeader.Epoch).Current
 	recorded, hasListener := b.ByNode[p.KafkaLeader.Node]
 	// Without a metadata quorum the record cannot change. Most clients follow a new leader without a new epoch.
 	isStuck := b.routing.Isolated && !recorded.Reachable

@@ -22,14 +22,14 @@ type Epochs struct{ First, Current int32 }
 // FirstEpoch returns the leader epoch with which a topic's partitions begin, which is at least 1.
 func FirstEpoch(id model.TopicID) int32 { return wireEpoch(model.LeaderEpoch(id)) }
 
-// EpochsOf returns the epochs of a partition of the topic id. recorded is that of its model.KafkaLeader.
-func EpochsOf(id model.TopicID, recorded model.LeaderEpoch) Epochs {
+// epochsOf returns the epochs of a partition of the topic id. recorded is that of its model.KafkaLeader.
+func epochsOf(id model.TopicID, recorded model.LeaderEpoch) Epochs {
 	return Epochs{First: FirstEpoch(id), Current: wireEpoch(cmp.Or(recorded, model.LeaderEpoch(id)))}
 }
 
 // EpochsAt returns the epochs of a located partition.
 func EpochsAt(found call.LocatedPosition) Epochs {
-	return EpochsOf(found.FoundTopic, found.LeaderEpoch)
+	return epochsOf(found.FoundTopic, found.LeaderEpoch)
 }
 
 func wireEpoch(epoch model.LeaderEpoch) int32 {

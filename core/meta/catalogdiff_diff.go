@@ -28,21 +28,21 @@ type Diff struct {
 	Subscriptions []model.SubscriptionID
 }
 
-// AddAll records a change that can concern everything.
-func (d *Diff) AddAll() { *d = Diff{All: true} }
+// addAll records a change that can concern everything.
+func (d *Diff) addAll() { *d = Diff{All: true} }
 
-// AddGroup records a group.
-func (d *Diff) AddGroup(id model.GroupID) { add(d, &d.Groups, id) }
+// addGroup records a group.
+func (d *Diff) addGroup(id model.GroupID) { add(d, &d.Groups, id) }
 
-// AddTopic records a topic.
-func (d *Diff) AddTopic(id model.TopicID) { add(d, &d.Topics, id) }
+// addTopic records a topic.
+func (d *Diff) addTopic(id model.TopicID) { add(d, &d.Topics, id) }
 
-// AddSubscription records a subscription.
-func (d *Diff) AddSubscription(id model.SubscriptionID) { add(d, &d.Subscriptions, id) }
+// addSubscription records a subscription.
+func (d *Diff) addSubscription(id model.SubscriptionID) { add(d, &d.Subscriptions, id) }
 
 func add[ID any](d *Diff, list *[]ID, id ID) {
 	if d.All || len(*list) >= maxIDs {
-		d.AddAll()
+		d.addAll()
 		return
 	}
 	*list = append(*list, id)

@@ -12,10 +12,10 @@ import (
 const (
 	// MaxNodes keeps the meta group's replica ids below the coordinators'.
 	MaxNodes = 999
-	// MaxCoordinators keeps their group ids below the partitions'.
-	MaxCoordinators = uint32(model.FirstPartitionGroup-model.FirstCoordinatorGroup) - 8
-	// MaxVoters of the meta group; the other nodes learn.
-	MaxVoters = 5
+	// maxCoordinators keeps their group ids below the partitions'.
+	maxCoordinators = uint32(model.FirstPartitionGroup-model.FirstCoordinatorGroup) - 8
+	// maxVoters of the meta group; the other nodes learn.
+	maxVoters = 5
 	// CoordinatorReplicas is the size of a coordinator group if there are nodes enough.
 	CoordinatorReplicas = 5
 )
@@ -45,7 +45,7 @@ func (f *Founding) Code(c *wire.Codec) {
 		codeClusterVersion(c, &f.Version)
 	}
 	wire.Uint(c, &f.Cluster)
-	wire.Slice(c, &f.Nodes, CodeNode)
+	wire.Slice(c, &f.Nodes, codeNode)
 	wire.Uint(c, &f.Coordinators)
 }
 
@@ -55,8 +55,8 @@ func codeClusterVersion(c *wire.Codec, v *compat.Version) {
 	}
 }
 
-// CodeNode codes every field of a node.
-func CodeNode(c *wire.Codec, n *model.Node) {
+// codeNode codes every field of a node.
+func codeNode(c *wire.Codec, n *model.Node) {
 	wire.String(c, &n.ID)
 	wire.Uint(c, &n.Disk)
 	wire.String(c, &n.Address)
@@ -92,8 +92,8 @@ func (f Founding) Validate() error {
 	if n := len(f.Nodes); n < 1 || n > MaxNodes {
 		return fmt.Errorf("a new cluster needs 1 to %d nodes, not %d", MaxNodes, n)
 	}
-	if f.Coordinators < 1 || f.Coordinators > MaxCoordinators {
-		return fmt.Errorf("a cluster has 1 to %d coordinator groups, not %d", MaxCoordinators, f.Coordinators)
+	if f.Coordinators < 1 || f.Coordinators > maxCoordinators {
+		return fmt.Errorf("a cluster has 1 to %d coordinator groups, not %d", maxCoordinators, f.Coordinators)
 	}
 	for i, n := range f.Nodes {
 		if err := model.ValidateName("node", string(n.ID)); err != nil {
@@ -118,7 +118,7 @@ func (f Founding) Groups() []model.Group {
 	meta := model.Group{ID: model.MetaGroup, Kind: model.GroupMeta}
 	for i, node := range f.Nodes {
 		meta.Replicas = append(meta.Replicas, model.Replica{
-			ID: model.ReplicaID(i + 1), Node: node.ID, Disk: node.Disk, Learner: i >= MaxVoters,
+			ID: model.ReplicaID(i + 1), Node: node.ID, Disk: node.Disk, Learner: i >= maxVoters,
 		})
 	}
 	groups = append(groups, meta)

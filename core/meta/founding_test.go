@@ -56,7 +56,7 @@ func TestFoundingRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Founding){
 		"no nodes":        func(f *Founding) { f.Nodes = nil },
 		"no coordinators": func(f *Founding) { f.Coordinators = 0 },
-		"too many":        func(f *Founding) { f.Coordinators = MaxCoordinators + 1 },
+		"too many":        func(f *Founding) { f.Coordinators = maxCoordinators + 1 },
 		"order":           func(f *Founding) { slices.Reverse(f.Nodes) },
 		"no disk":         func(f *Founding) { f.Nodes[1].Disk = 0 },
 		"bad name":        func(f *Founding) { f.Nodes[0].ID = "N" },

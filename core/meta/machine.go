@@ -177,7 +177,7 @@ func (s *state) noteApplied(req call.Request) {
 	case *call.OpenProducer, *call.OpenOwnedProducer, *call.RenewProducer:
 		return
 	case *call.SetClusterVersion, *call.EnableTiering:
-		s.diff.AddAll()
+		s.diff.addAll()
 	}
 	s.definitionsVersion = s.version
 }

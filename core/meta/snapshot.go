@@ -30,7 +30,7 @@ func (s *state) Code(c *wire.Codec) {
 	wire.Uint(c, &s.nextSubscription)
 	wire.Uint(c, &s.nextChange)
 	wire.Uint(c, &s.deleted)
-	wire.Slice(c, &s.nodes, pointed(CodeNode))
+	wire.Slice(c, &s.nodes, pointed(codeNode))
 	wire.Slice(c, &s.groups, pointed(CodeGroup))
 	if s.clusterVersion >= compat.V2 {
 		s.codeReconciler(c)
@@ -109,7 +109,7 @@ func restore(snapshot []byte) (*state, error) {
 
 // check verifies the package's invariants; the error names the first broken one.
 func (s *state) check() error {
-	if s.coordinators == 0 || s.coordinators > MaxCoordinators || len(s.nodes) == 0 {
+	if s.coordinators == 0 || s.coordinators > maxCoordinators || len(s.nodes) == 0 {
 		return fmt.Errorf("%d coordinators and %d nodes", s.coordinators, len(s.nodes))
 	}
 	for i, n := range s.nodes {

@@ -113,7 +113,7 @@ func (s *state) reindex() {
 		s.index.group[g.ID] = g
 	}
 	s.totals = s.recount()
-	s.diff.AddAll()
+	s.diff.addAll()
 	s.definitionsVersion = s.version
 }
 
@@ -211,10 +211,10 @@ func (s *state) putTopic(t *model.Topic) {
 	s.totals.countTopic(t, 1)
 	s.topics = model.PutSorted(unshare(s.topics, &s.shared.topics), t, t.Name, byTopicName)
 	s.index.topic[t.Name], s.index.topicByID[t.ID] = t, t
-	s.diff.AddTopic(t.ID)
+	s.diff.addTopic(t.ID)
 	if old != nil && len(old.Partitions) != len(t.Partitions) {
 		for _, d := range s.subscriptionsOf(t) {
-			s.diff.AddSubscription(d.ID)
+			s.diff.addSubscription(d.ID)
 		}
 	}
 }
@@ -235,12 +235,12 @@ func (s *state) dropTopic(t *model.Topic) {
 	s.freeTopicName(t)
 	delete(s.index.topicByID, t.ID)
 	delete(s.index.formerName, t.ID)
-	s.diff.AddTopic(t.ID)
+	s.diff.addTopic(t.ID)
 	s.groups = model.DeleteSorted(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)), byGroupID)
 	for _, id := range t.Partitions {
 		s.totals.countGroup(s.index.group[id], classOf(t), -1)
 		delete(s.index.group, id)
-		s.diff.AddGroup(id)
+		s.diff.addGroup(id)
 	}
 }
 
@@ -254,7 +254,7 @@ func (s *state) putSubscription(d *model.Subscription) {
 	s.totals.countSubscription(d, 1)
 	s.subscriptions = model.PutSorted(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
 	s.indexSubscription(d)
-	s.diff.AddSubscription(d.ID)
+	s.diff.addSubscription(d.ID)
 }
 
 func (s *state) indexSubscription(d *model.Subscription) {
@@ -280,7 +280,7 @@ func (s *state) dropSubscriptions(list ...*model.Subscription) {
 		delete(s.index.subscriptionByID, d.ID)
 		delete(s.index.alias, d.Alias)
 		s.unindexShareGroup(d)
-		s.diff.AddSubscription(d.ID)
+		s.diff.addSubscription(d.ID)
 		affectsTopic = affectsTopic || d.DetachedTopic != "" || d.Retention != 0
 	}
 	s.subscriptions = model.DeleteSorted(unshare(s.subscriptions, &s.shared.subscriptions), refs, bySubscriptionRef)
@@ -295,7 +295,7 @@ func (s *state) addGroups(t *model.Topic, groups []*model.Group) {
 	for _, g := range groups {
 		s.totals.countGroup(g, classOf(t), 1)
 		s.index.group[g.ID] = g
-		s.diff.AddGroup(g.ID)
+		s.diff.addGroup(g.ID)
 	}
 }
 
@@ -306,7 +306,7 @@ func (s *state) putGroup(g *model.Group) {
 	s.totals.countGroup(g, class, 1)
 	s.groups = model.PutSorted(unshare(s.groups, &s.shared.groups), g, g.ID, byGroupID)
 	s.index.group[g.ID] = g
-	s.diff.AddGroup(g.ID)
+	s.diff.addGroup(g.ID)
 }
 
 // node finds a node by name.

@@ -10,7 +10,7 @@ import (
 // Limits of labels and aliases.
 const (
 	MaxLabels          = 80 // of one topic or subscription
-	MaxLabelKeyBytes   = 128
+	maxLabelKeyBytes   = 128
 	MaxLabelValueBytes = 1024
 	MaxAliasBytes      = 1024
 )
@@ -71,9 +71,9 @@ func (ls Labels) Validate(field string) *Error {
 		return Invalid(field, "has %d labels; at most %d are allowed", len(ls), MaxLabels)
 	}
 	for _, l := range ls {
-		if l.Key == "" || len(l.Key) > MaxLabelKeyBytes || !utf8.ValidString(l.Key) ||
+		if l.Key == "" || len(l.Key) > maxLabelKeyBytes || !utf8.ValidString(l.Key) ||
 			strings.ContainsFunc(l.Key, func(r rune) bool { return r == '=' || r == ' ' || unicode.IsControl(r) }) {
-			return Invalid(field, "key %.140q must be 1 to %d bytes of text without spaces or =", l.Key, MaxLabelKeyBytes)
+			return Invalid(field, "key %.140q must be 1 to %d bytes of text without spaces or =", l.Key, maxLabelKeyBytes)
 		}
 		if len(l.Value) > MaxLabelValueBytes || !utf8.ValidString(l.Value) {
 			return Invalid(field, "the value of %q must be text of at most %d bytes", l.Key, MaxLabelValueBytes)

@@ -27,8 +27,8 @@ func (w *Worker) SetContended(contended bool) { w.contended = contended }
 // it above the limit.
 func (w *Worker) HeldBytes() int { return w.heldBytes }
 
-// Quiet reports whether the worker holds nothing and awaits nothing.
-func (w *Worker) Quiet() bool { return w.held == 0 && !w.puller.busy }
+// quiet reports whether the worker holds nothing and awaits nothing.
+func (w *Worker) quiet() bool { return w.held == 0 && !w.puller.busy }
 
 // Drained reports whether the last pull succeeded and found nothing.
 func (w *Worker) Drained() bool { return w.puller.drained && w.puller.retry.delay == 0 }
@@ -46,5 +46,5 @@ func (w *Worker) NextPull() model.Mono { return max(w.puller.retry.at, w.nextReq
 // TurnOver reports whether the worker is quiet and has no use for its turn now. The caller need not
 // call Poll until it resumes the worker.
 func (w *Worker) TurnOver(now model.Mono) bool {
-	return w.Quiet() && (w.suspended || w.Drained() || now < w.NextPull())
+	return w.quiet() && (w.suspended || w.Drained() || now < w.NextPull())
 }

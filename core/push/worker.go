@@ -98,7 +98,7 @@ func (w *Worker) lease() time.Duration { return maxQueueTime + w.Timeout() + set
 func (w *Worker) Stop() { w.stopping = true }
 
 // Stopped reports whether a stopping worker holds nothing and awaits nothing.
-func (w *Worker) Stopped() bool { return w.stopping && w.Quiet() }
+func (w *Worker) Stopped() bool { return w.stopping && w.quiet() }
 
 // Poll returns the work that can start now.
 func (w *Worker) Poll(now model.Mono) Effects {

@@ -213,6 +213,6 @@ func (r *Replica) Members(n int) []uint64 {
 // Voters lists the voters in force.
 func (r *Replica) Voters() []uint64 { return slices.Clone(r.conf.GetVoters()) }
 
-// HasSelf says whether this replica is a member of the membership in force; one
+// hasSelf says whether this replica is a member of the membership in force; one
 // that joins knows of none until its first snapshot.
-func (r *Replica) HasSelf() bool { return r.isMember(uint64(r.cfg.Self)) || r.applied == 0 }
+func (r *Replica) hasSelf() bool { return r.isMember(uint64(r.cfg.Self)) || r.applied == 0 }

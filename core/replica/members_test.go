@@ -92,7 +92,7 @@ func TestMove(t *testing.T) {
 	w.members([]uint64{1, 2, 4}, nil)
 	w.fill(w.leader(), 3)
 	w.agree()
-	if len(p.m.applied) != 8 || !p.r.HasSelf() {
+	if len(p.m.applied) != 8 || !p.r.hasSelf() {
 		t.Fatalf("the new replica applied %d entries", len(p.m.applied))
 	}
 	if w.peers[3].r.IsLeader() {
@@ -322,7 +322,7 @@ func TestNothingFollowsTheRemovalOfOneOfTwo(t *testing.T) {
 	p.r.Beat() // tells what is committed, before the leader applies it
 	p.drain()
 	w.deliver()
-	if w.peers[1].r.HasSelf() {
+	if w.peers[1].r.hasSelf() {
 		t.Fatal("the removal is not known where it counts")
 	}
 	p.crash()

@@ -568,18 +568,18 @@ func (r *Replica) MayCheckpoint() bool {
 // Checkpoint returns the group's share of a checkpoint and the payload of the
 // base record that starts the journal's next generation. Only if MayCheckpoint.
 func (r *Replica) Checkpoint() (a Applied, payload []byte) {
-	a, pieces := r.CheckpointPieces()
+	a, pieces := r.checkpointPieces()
 	return a, pieces.Join()
 }
 
-// CheckpointPieces is Checkpoint with a payload that refers to large entries instead of copying them.
-func (r *Replica) CheckpointPieces() (a Applied, payload wire.Pieces) {
+// checkpointPieces is Checkpoint with a payload that refers to large entries instead of copying them.
+func (r *Replica) checkpointPieces() (a Applied, payload wire.Pieces) {
 	a, machine, payload := r.BeginCheckpoint()
 	a.Machine = machine.Pieces().Join()
 	return a, payload
 }
 
-// BeginCheckpoint is CheckpointPieces with the machine's snapshot apart from a, and not encoded yet.
+// BeginCheckpoint is checkpointPieces with the machine's snapshot apart from a, and not encoded yet.
 func (r *Replica) BeginCheckpoint() (a Applied, machine *LazySnapshot, payload wire.Pieces) {
 	// The log as the journal's FIFO will have it: what is durable, then the
 	// writes under way, each replacing everything from its first entry on.

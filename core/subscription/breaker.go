@@ -174,7 +174,7 @@ func (m *Machine) breakerApplied(h group.Host, c *state.BreakerCommand) {
 			h.Note(fmt.Sprintf("subscription %s: the circuit breaker is open, because messages fail and none succeeds",
 				st.Ref()))
 		} else if c.Action == state.BreakerClose {
-			m.lead.subscription(c.ID).health.Resumed(h.Now())
+			m.lead.subscription(c.ID).health.resumed(h.Now())
 			h.Info(fmt.Sprintf("subscription %s: the circuit breaker is closed, because a probe has succeeded", st.Ref()))
 		}
 	}

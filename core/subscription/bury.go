@@ -25,8 +25,8 @@ const (
 	AttributePartition    = "tapedeck.dead-letter.partition"
 	AttributeOffset       = "tapedeck.dead-letter.offset"
 	AttributeAttempts     = "tapedeck.dead-letter.attempts"
-	AttributeReason       = "tapedeck.dead-letter.reason"
-	AttributeAppendTime   = "tapedeck.dead-letter.append-time"
+	attributeReason       = "tapedeck.dead-letter.reason"
+	attributeAppendTime   = "tapedeck.dead-letter.append-time"
 	AttributeAlias        = "tapedeck.dead-letter.subscription-alias" // only if it has one
 	AttributeCause        = "tapedeck.dead-letter.cause"
 	AttributeError        = "tapedeck.dead-letter.error" // only if the last nack had one
@@ -304,8 +304,8 @@ func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, r
 		AttributeSubscription: ref, AttributeTopic: topic,
 		AttributePartition: strconv.FormatUint(uint64(p), 10), AttributeOffset: strconv.FormatUint(uint64(offset), 10),
 		AttributeAttempts:   strconv.FormatUint(uint64(f.Attempts()), 10),
-		AttributeReason:     describeFailure(f, t.attempts),
-		AttributeAppendTime: time.Unix(0, int64(res.appendTime)).UTC().Format(time.RFC3339Nano),
+		attributeReason:     describeFailure(f, t.attempts),
+		attributeAppendTime: time.Unix(0, int64(res.appendTime)).UTC().Format(time.RFC3339Nano),
 	}
 	if def, ok := h.Catalog().SubscriptionByID(st.ID()); ok && def.Alias != "" {
 		added[AttributeAlias] = def.Alias

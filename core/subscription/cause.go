@@ -63,7 +63,7 @@ func (m *Machine) nackReason(h group.Host, w *wait, detail *call.NackDetail) sta
 	return why
 }
 
-// describeFailure returns the value of AttributeReason.
+// describeFailure returns the value of attributeReason.
 func describeFailure(f *state.Failure, limit uint32) string {
 	var what string
 	switch f.Cause() {

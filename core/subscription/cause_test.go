@@ -53,7 +53,7 @@ func TestDeadLetterNamesItsCause(t *testing.T) {
 				for _, a := range c.letters[0].Attributes {
 					got[a.Name] = a.Value
 				}
-				if all := got[AttributeCause] + "|" + got[AttributeReason] + "|" + got[AttributeError]; all != tc.want {
+				if all := got[AttributeCause] + "|" + got[attributeReason] + "|" + got[AttributeError]; all != tc.want {
 					t.Errorf("the letter says %q", all)
 				}
 				var counts DeadLetterCounts

@@ -70,8 +70,8 @@ type delivery interface {
 	processChanged(id model.MemberID)
 
 	// firstLease and leaseOf return the zero value if there is no such lease.
-	firstLease(p model.Partition) HealthLease
-	leaseOf(at state.Place) HealthLease
+	firstLease(p model.Partition) healthLease
+	leaseOf(at state.Place) healthLease
 	// oldestLease returns when it began, or model.Never.
 	oldestLease() model.Mono
 	// succeeded takes an ack of a message, before it is proposed.

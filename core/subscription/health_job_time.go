@@ -34,7 +34,7 @@ func (j *jobTimer) settled(now, since model.Mono) {
 
 // JobTime estimates how much of the age of a partition's first leased message is due to its job. If the subscription
 // keeps an order, a message can also wait in a buffer while later ones overtake it.
-func (t *HealthTracker) JobTime(now model.Mono, n model.Partition, keepsOrder bool) (job time.Duration) {
+func (t *healthTracker) JobTime(now model.Mono, n model.Partition, keepsOrder bool) (job time.Duration) {
 	p := &t.partitions[n]
 	if p.First.Holder != 0 {
 		job = max(0, now.Sub(p.First.Since)-t.jobs.wait)

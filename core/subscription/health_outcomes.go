@@ -13,9 +13,9 @@ const (
 	earlierFrom = int64(time.Minute/sampleInterval) + 1
 )
 
-// HealthOutcomes counts how the deliveries of a subscription or a member have ended. Only time removes a count.
+// healthOutcomes counts how the deliveries of a subscription or a member have ended. Only time removes a count.
 // The zero value is ready for use.
-type HealthOutcomes struct {
+type healthOutcomes struct {
 	intervals *[outcomeIntervals]outcomeInterval // nil until the first outcome
 }
 
@@ -27,7 +27,7 @@ type outcomeInterval struct {
 func intervalOf(now model.Mono) int64 { return int64(now) / int64(sampleInterval) }
 
 // Add counts outcomes that have just happened.
-func (o *HealthOutcomes) Add(now model.Mono, counts call.OutcomeCounts) {
+func (o *healthOutcomes) Add(now model.Mono, counts call.OutcomeCounts) {
 	if o.intervals == nil {
 		o.intervals = new([outcomeIntervals]outcomeInterval)
 	}
@@ -40,7 +40,7 @@ func (o *HealthOutcomes) Add(now model.Mono, counts call.OutcomeCounts) {
 }
 
 // Describe returns the counts of the last call.OutcomeWindow.
-func (o *HealthOutcomes) Describe(now model.Mono) (out call.Outcomes) {
+func (o *healthOutcomes) Describe(now model.Mono) (out call.Outcomes) {
 	if o.intervals == nil {
 		return out
 	}

@@ -28,8 +28,8 @@ const (
 	trendEvery   = int(time.Minute / sampleInterval)
 	trendSamples = int(call.MaxTrendWindow / time.Minute)
 
-	// PoisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
-	PoisonAfter = 5 * time.Second
+	// poisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
+	poisonAfter = 5 * time.Second
 
 	// A partition counts as unblocked for unblockedFor, if it had completed nothing for blockedAfter.
 	blockedAfter = 20 * time.Second
@@ -39,28 +39,28 @@ const (
 	absenceAfter = time.Minute
 )
 
-// HealthLease is a partition's first leased message. The zero value is none.
-type HealthLease struct {
+// healthLease is a partition's first leased message. The zero value is none.
+type healthLease struct {
 	Holder uint64 // the number of its session, from 1
 	Offset model.Offset
 	Since  model.Mono
 }
 
-// HealthObservation is the state of one partition.
-type HealthObservation struct {
-	HealthCounts
+// healthObservation is the state of one partition.
+type healthObservation struct {
+	healthCounts
 	Cursor model.Offset
-	First  HealthLease
+	First  healthLease
 }
 
-// HealthCounts are totals, of which the tracker reports the recent part.
-type HealthCounts struct {
+// healthCounts are totals, of which the tracker reports the recent part.
+type healthCounts struct {
 	Completed uint64 // the cursor, plus the messages that are acked beyond it
 	Returned  uint64 // deliveries that ended without an ack
 }
 
 type partitionHealth struct {
-	HealthObservation
+	healthObservation
 	changedAt   model.Mono // of the observation
 	firstSince  model.Mono // when First became the first
 	waitedUntil model.Mono // its holder's last completion of a delivery that was no later
@@ -71,7 +71,7 @@ type partitionHealth struct {
 	advancedAt  model.Mono    // the last success or move of the cursor, plus the pauses since
 	hasAdvanced bool          // otherwise advancedAt is the start of the measurement
 	succeededTo model.Offset
-	history     [longSamples]HealthCounts // the oldest first
+	history     [longSamples]healthCounts // the oldest first
 	trend       [trendSamples]uint64      // a ring of Completed, by the minute since the first sample
 }
 
@@ -85,8 +85,8 @@ type holder struct {
 // pause is the time [from, to).
 type pause struct{ from, to model.Mono }
 
-// HealthTracker measures one subscription. The zero value is ready for use.
-type HealthTracker struct {
+// healthTracker measures one subscription. The zero value is ready for use.
+type healthTracker struct {
 	observedAt model.Mono // 0: never
 	changedBy  model.Mono // the time from which the last observation has held
 	sampledAt  model.Mono // of the newest sample
@@ -107,16 +107,16 @@ type HealthTracker struct {
 	streak       breaker.Streak
 	firstFailure model.Mono // since the last success; 0: none
 	lastFailure  model.Mono
-	failure      HealthFailure // the last one
+	failure      healthFailure // the last one
 }
 
 // Due reports whether Observe must precede the next request.
-func (t *HealthTracker) Due(now model.Mono) bool {
+func (t *healthTracker) Due(now model.Mono) bool {
 	return t.observedAt == 0 || now >= t.observedAt.Add(observeInterval)
 }
 
 // Observe takes the state of all partitions.
-func (t *HealthTracker) Observe(now model.Mono, partitions int, observe func(model.Partition) HealthObservation) {
+func (t *healthTracker) Observe(now model.Mono, partitions int, observe func(model.Partition) healthObservation) {
 	changedBy := now
 	if t.observedAt != 0 {
 		changedBy = min(now, t.observedAt.Add(observeInterval))
@@ -126,7 +126,7 @@ func (t *HealthTracker) Observe(now model.Mono, partitions int, observe func(mod
 	for i := range partitions {
 		o := observe(model.Partition(i))
 		if i == len(t.partitions) {
-			t.partitions = append(t.partitions, partitionHealth{HealthObservation: HealthObservation{HealthCounts: o.HealthCounts, Cursor: o.Cursor},
+			t.partitions = append(t.partitions, partitionHealth{healthObservation: healthObservation{healthCounts: o.healthCounts, Cursor: o.Cursor},
 				changedAt: now, completedAt: now, advancedAt: now})
 			t.sampled = 0 // the new partition has no history
 		}
@@ -140,8 +140,8 @@ func (t *HealthTracker) Observe(now model.Mono, partitions int, observe func(mod
 	t.sample(now)
 }
 
-func (t *HealthTracker) update(p *partitionHealth, o HealthObservation, changedBy model.Mono) {
-	if o != p.HealthObservation {
+func (t *healthTracker) update(p *partitionHealth, o healthObservation, changedBy model.Mono) {
+	if o != p.healthObservation {
 		p.changedAt = max(p.changedAt, changedBy)
 	}
 	if o.Completed != p.Completed {
@@ -158,7 +158,7 @@ func (t *HealthTracker) update(p *partitionHealth, o HealthObservation, changedB
 		p.firstSince = max(changedBy, o.First.Since)
 		p.waitedUntil, p.overtaken = 0, false
 	}
-	p.HealthObservation = o
+	p.healthObservation = o
 	if o.First.Holder == 0 {
 		return
 	}
@@ -189,7 +189,7 @@ func (p *partitionHealth) advance(at model.Mono) {
 }
 
 // sample adds the samples that are due. After a quiet time there are several, all with the current values.
-func (t *HealthTracker) sample(now model.Mono) {
+func (t *healthTracker) sample(now model.Mono) {
 	due := 1
 	if t.sampled == 0 {
 		t.sampledAt = now
@@ -201,7 +201,7 @@ func (t *HealthTracker) sample(now model.Mono) {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			copy(p.history[:], p.history[1:])
-			p.history[longSamples-1] = p.HealthCounts
+			p.history[longSamples-1] = p.healthCounts
 			if t.sampled%trendEvery == 0 {
 				p.trend[t.sampled/trendEvery%trendSamples] = p.Completed
 			}
@@ -211,11 +211,11 @@ func (t *HealthTracker) sample(now model.Mono) {
 }
 
 // Reset forgets the measurements after a seek, which makes the earlier positions meaningless.
-func (t *HealthTracker) Reset() { *t = HealthTracker{} }
+func (t *healthTracker) Reset() { *t = healthTracker{} }
 
 // FailingFor returns how long a message has been failing by its own fault. It takes the ages of the message's
 // first and last failure. The latest pause does not count, but the time before it does: a pause repairs nothing.
-func (t *HealthTracker) FailingFor(now model.Mono, first, last time.Duration) time.Duration {
+func (t *healthTracker) FailingFor(now model.Mono, first, last time.Duration) time.Duration {
 	if t.recoveredAt != 0 {
 		recovered := now.Sub(t.recoveredAt)
 		if last > recovered {
@@ -227,13 +227,13 @@ func (t *HealthTracker) FailingFor(now model.Mono, first, last time.Duration) ti
 	return first - max(0, pausedFor)
 }
 
-// Resumed follows an outage, which says nothing about single messages or about the consumers' speed.
-func (t *HealthTracker) Resumed(now model.Mono) {
+// resumed follows an outage, which says nothing about single messages or about the consumers' speed.
+func (t *healthTracker) resumed(now model.Mono) {
 	t.recoveredAt = now
 	t.restartRates(now)
 }
 
-func (t *HealthTracker) restartRates(now model.Mono) {
+func (t *healthTracker) restartRates(now model.Mono) {
 	t.resumedAt = now
 	t.sampled = 0
 	for i := range t.partitions {
@@ -241,9 +241,9 @@ func (t *HealthTracker) restartRates(now model.Mono) {
 	}
 }
 
-// Attended follows Observe, and says whether there is a consumer. One that returns after a long absence starts with no
+// attended follows Observe, and says whether there is a consumer. One that returns after a long absence starts with no
 // time charged to it. That holds only once between two successes, or one that keeps crashing would never count.
-func (t *HealthTracker) Attended(now model.Mono, isAttended bool) {
+func (t *healthTracker) attended(now model.Mono, isAttended bool) {
 	if !isAttended {
 		t.absentSince = cmp.Or(t.absentSince, t.changedBy)
 		return
@@ -261,11 +261,11 @@ func (t *HealthTracker) Attended(now model.Mono, isAttended bool) {
 }
 
 // Paused notes the start of an operator's pause.
-func (t *HealthTracker) Paused(now model.Mono) { t.pausedAt = now }
+func (t *healthTracker) Paused(now model.Mono) { t.pausedAt = now }
 
-// Unpaused notes its end. A pause only interrupts failures and the time without progress, or short pauses would hide
+// unpaused notes its end. A pause only interrupts failures and the time without progress, or short pauses would hide
 // them for ever.
-func (t *HealthTracker) Unpaused(now model.Mono) {
+func (t *healthTracker) unpaused(now model.Mono) {
 	for i := range t.partitions {
 		p := &t.partitions[i]
 		p.advancedAt = now.Add(-max(0, t.pausedAt.Sub(p.advancedAt)))
@@ -281,7 +281,7 @@ func (t *HealthTracker) Unpaused(now model.Mono) {
 
 // OutcomeTime is the clock for Outcomes. It stops in a pause once the latest outcomes have expired. Failures that
 // continue afterwards therefore join the earlier ones, and those that have ended are no alarm.
-func (t *HealthTracker) OutcomeTime(now model.Mono) model.Mono {
+func (t *healthTracker) OutcomeTime(now model.Mono) model.Mono {
 	if t.pausedAt != 0 {
 		now = min(now, t.pausedAt.Add(samples*sampleInterval))
 	}
@@ -289,19 +289,19 @@ func (t *HealthTracker) OutcomeTime(now model.Mono) model.Mono {
 }
 
 // ResumedAt returns the end of the latest pause or outage, or 0.
-func (t *HealthTracker) ResumedAt() model.Mono { return t.resumedAt }
+func (t *healthTracker) ResumedAt() model.Mono { return t.resumedAt }
 
 // LastSuccess returns the time of the latest ack, or 0.
-func (t *HealthTracker) LastSuccess() model.Mono { return t.lastSuccess }
+func (t *healthTracker) LastSuccess() model.Mono { return t.lastSuccess }
 
 // StoppedFor returns how long a partition has not advanced, and whether it has since the measurement began.
-func (t *HealthTracker) StoppedFor(now model.Mono, n model.Partition) (stoppedFor time.Duration, hasAdvanced bool) {
+func (t *healthTracker) StoppedFor(now model.Mono, n model.Partition) (stoppedFor time.Duration, hasAdvanced bool) {
 	p := &t.partitions[n]
 	return now.Sub(p.advancedAt), p.hasAdvanced
 }
 
 // Settled notes that a session has acked or nacked a message.
-func (t *HealthTracker) Settled(now model.Mono, lease HealthLease) {
+func (t *healthTracker) Settled(now model.Mono, lease healthLease) {
 	if lease.Holder != 0 {
 		t.jobs.settled(now, lease.Since)
 	}
@@ -312,9 +312,9 @@ func (t *HealthTracker) Settled(now model.Mono, lease HealthLease) {
 }
 
 // Succeeded notes an ack of messages below an offset.
-func (t *HealthTracker) Succeeded(now model.Mono, p model.Partition, end model.Offset) {
-	if len(t.streak) >= call.Repeated && now.Sub(t.firstFailure) >= PoisonAfter {
-		t.Resumed(now)
+func (t *healthTracker) Succeeded(now model.Mono, p model.Partition, end model.Offset) {
+	if len(t.streak) >= call.Repeated && now.Sub(t.firstFailure) >= poisonAfter {
+		t.resumed(now)
 	}
 	t.lastSuccess = now
 	t.hasReturned = false
@@ -326,8 +326,8 @@ func (t *HealthTracker) Succeeded(now model.Mono, p model.Partition, end model.O
 	}
 }
 
-// HealthFailure is a delivery that ended without an ack.
-type HealthFailure struct {
+// healthFailure is a delivery that ended without an ack.
+type healthFailure struct {
 	call.PartitionOffset
 	Member      model.MemberID
 	Error       string
@@ -336,14 +336,14 @@ type HealthFailure struct {
 }
 
 // Failed notes a failure. A message that fails although others have succeeded is no sign of an outage.
-func (t *HealthTracker) Failed(now model.Mono, f HealthFailure) {
+func (t *healthTracker) Failed(now model.Mono, f healthFailure) {
 	if int(f.Partition) >= len(t.partitions) {
 		return
 	}
 	p := &t.partitions[f.Partition]
 	p.changedAt = now // no count shows a delivery that was returned unsent
 	laterSucceeded := f.Offset < p.succeededTo
-	succeededMeanwhile := t.lastSuccess != 0 && f.FailingFor >= now.Sub(t.lastSuccess)+PoisonAfter
+	succeededMeanwhile := t.lastSuccess != 0 && f.FailingFor >= now.Sub(t.lastSuccess)+poisonAfter
 	if (laterSucceeded || succeededMeanwhile) && !f.Unavailable {
 		return
 	}
@@ -356,7 +356,7 @@ func (t *HealthTracker) Failed(now model.Mono, f HealthFailure) {
 }
 
 // Failing describes the failures since the last success.
-func (t *HealthTracker) Failing(now model.Mono) call.FailureRun {
+func (t *healthTracker) Failing(now model.Mono) call.FailureRun {
 	if t.lastFailure == 0 {
 		return call.FailureRun{}
 	}
@@ -374,7 +374,7 @@ func (t *HealthTracker) Failing(now model.Mono) call.FailureRun {
 }
 
 // Window returns the time that the counts of Describe cover, or 0 if it is still too short.
-func (t *HealthTracker) Window(now model.Mono) time.Duration {
+func (t *healthTracker) Window(now model.Mono) time.Duration {
 	if t.sampled < samples {
 		return 0
 	}
@@ -382,7 +382,7 @@ func (t *HealthTracker) Window(now model.Mono) time.Duration {
 }
 
 // Long returns what a partition has completed during the long window.
-func (t *HealthTracker) Long(now model.Mono, n model.Partition) call.Advance {
+func (t *healthTracker) Long(now model.Mono, n model.Partition) call.Advance {
 	if t.sampled < longSamples {
 		return call.Advance{}
 	}
@@ -392,7 +392,7 @@ func (t *HealthTracker) Long(now model.Mono, n model.Partition) call.Advance {
 }
 
 // Trend returns what a partition has completed during the trend's window.
-func (t *HealthTracker) Trend(now model.Mono, n model.Partition) call.Advance {
+func (t *healthTracker) Trend(now model.Mono, n model.Partition) call.Advance {
 	newest := t.sampled - 1
 	firstMinute := max(0, newest/trendEvery-(trendSamples-1))
 	window := now.Sub(t.sampledAt) + time.Duration(newest-firstMinute*trendEvery)*sampleInterval
@@ -404,15 +404,15 @@ func (t *HealthTracker) Trend(now model.Mono, n model.Partition) call.Advance {
 }
 
 // First returns a partition's first lease, as last observed.
-func (t *HealthTracker) First(p model.Partition) HealthLease {
+func (t *healthTracker) First(p model.Partition) healthLease {
 	if int(p) >= len(t.partitions) {
-		return HealthLease{}
+		return healthLease{}
 	}
 	return t.partitions[p].First
 }
 
 // Describe returns a partition's measurements, without the name of the running message's member.
-func (t *HealthTracker) Describe(now model.Mono, n model.Partition) call.PartitionHealth {
+func (t *healthTracker) Describe(now model.Mono, n model.Partition) call.PartitionHealth {
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
 	out.Unblocked = p.isUnblocked(now)

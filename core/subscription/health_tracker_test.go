@@ -10,19 +10,19 @@ import (
 
 func TestRunningTimeLeavesOutOnlyTheWaitInABuffer(t *testing.T) {
 	second := func(n int) model.Mono { return model.Mono(time.Duration(n) * time.Second) }
-	var tracker HealthTracker
-	first := HealthLease{Holder: 1, Offset: 7, Since: second(10)}
+	var tracker healthTracker
+	first := healthLease{Holder: 1, Offset: 7, Since: second(10)}
 	runningAt := func(n int) time.Duration {
-		tracker.Observe(second(n), 1, func(model.Partition) HealthObservation { return HealthObservation{First: first} })
+		tracker.Observe(second(n), 1, func(model.Partition) healthObservation { return healthObservation{First: first} })
 		return tracker.Describe(second(n), 0).Running.For
 	}
 	runningAt(10)
-	tracker.Settled(second(20), HealthLease{Holder: 1, Since: second(9)})
+	tracker.Settled(second(20), healthLease{Holder: 1, Since: second(9)})
 	if got := runningAt(50); got != 30*time.Second {
 		t.Errorf("after an earlier delivery was completed: %v", got)
 	}
-	tracker.Settled(second(50), HealthLease{Holder: 1, Since: second(49)})
-	tracker.Settled(second(50), HealthLease{Holder: 2, Since: second(1)})
+	tracker.Settled(second(50), healthLease{Holder: 1, Since: second(49)})
+	tracker.Settled(second(50), healthLease{Holder: 2, Since: second(1)})
 	if got := runningAt(60); got != 40*time.Second {
 		t.Errorf("after a later delivery was completed: %v", got)
 	}
@@ -30,11 +30,11 @@ func TestRunningTimeLeavesOutOnlyTheWaitInABuffer(t *testing.T) {
 
 func TestPausesAndReturnsDoNotRestartTheTimeWithoutProgressForEver(t *testing.T) {
 	minute := func(n int) model.Mono { return model.Mono(time.Duration(n) * time.Minute) }
-	var tracker HealthTracker
+	var tracker healthTracker
 	expect := func(at int, isAttended bool, wantMinutes int) {
 		t.Helper()
-		tracker.Observe(minute(at), 1, func(model.Partition) HealthObservation { return HealthObservation{} })
-		tracker.Attended(minute(at), isAttended)
+		tracker.Observe(minute(at), 1, func(model.Partition) healthObservation { return healthObservation{} })
+		tracker.attended(minute(at), isAttended)
 		if got, _ := tracker.StoppedFor(minute(at), 0); got != time.Duration(wantMinutes)*time.Minute {
 			t.Errorf("minute %d: stopped for %v", at, got)
 		}
@@ -44,12 +44,12 @@ func TestPausesAndReturnsDoNotRestartTheTimeWithoutProgressForEver(t *testing.T)
 	expect(12, false, 2)
 	expect(14, true, 4)
 	tracker.Paused(minute(15))
-	tracker.Unpaused(minute(30))
+	tracker.unpaused(minute(30))
 	expect(31, true, 6)
 }
 
 func TestOnlyTimeRemovesOutcomes(t *testing.T) {
-	var outcomes HealthOutcomes
+	var outcomes healthOutcomes
 	start := model.Mono(time.Hour)
 	outcomes.Add(start, call.OutcomeCounts{Failed: 1})
 	for after, want := range map[time.Duration][3]uint64{
@@ -64,13 +64,13 @@ func TestOnlyTimeRemovesOutcomes(t *testing.T) {
 
 func TestAPauseOnlyInterruptsFailures(t *testing.T) {
 	minute := func(n int) model.Mono { return model.Mono(time.Duration(n) * time.Minute) }
-	var tracker HealthTracker
-	var outcomes HealthOutcomes
+	var tracker healthTracker
+	var outcomes healthOutcomes
 	for at := minute(10); at < minute(12); at = at.Add(time.Second) {
 		outcomes.Add(tracker.OutcomeTime(at), call.OutcomeCounts{Failed: 1})
 	}
 	tracker.Paused(minute(12))
-	tracker.Unpaused(minute(30))
+	tracker.unpaused(minute(30))
 
 	if got := tracker.FailingFor(minute(31), 21*time.Minute, 19*time.Minute); got != 3*time.Minute {
 		t.Errorf("a message that first failed two minutes before the pause: %v", got)

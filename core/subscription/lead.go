@@ -72,8 +72,8 @@ type leadSubscription struct {
 	emptyAt      model.Mono // when a pull was last granted nothing
 
 	slowReads map[model.Partition]slowRead
-	health    HealthTracker
-	outcomes  HealthOutcomes
+	health    healthTracker
+	outcomes  healthOutcomes
 	resumeAt  model.Mono // the end of a pause
 	skips     recentSkips
 	gate      breaker.Gate

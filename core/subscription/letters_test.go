@@ -176,7 +176,7 @@ func TestDeadLetter(t *testing.T) {
 	if string(m.Payload) != "poison" || string(m.Key) != "k" || attributes["kind"] != "bad" ||
 		attributes[AttributeTopic] != "orders" || attributes[AttributePartition] != "0" ||
 		attributes[AttributeOffset] != "3" || attributes[AttributeAttempts] != "2" ||
-		attributes[AttributeSubscription] != ref || !strings.Contains(attributes[AttributeReason], "2") {
+		attributes[AttributeSubscription] != ref || !strings.Contains(attributes[attributeReason], "2") {
 		t.Fatalf("%+v %v", m, attributes)
 	}
 	if v := c.view().Partitions[0]; v.Cursor != 4 {

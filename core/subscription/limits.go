@@ -15,9 +15,9 @@ import (
 // unless a pull got an empty response. Busy consumers reach limits briefly all the time.
 const limitGrace = time.Second
 
-// LimitPrefix begins call.CursorState.Waits when a limit stops delivery. The limit's name
+// limitPrefix begins call.CursorState.Waits when a limit stops delivery. The limit's name
 // and a colon follow.
-const LimitPrefix = call.LimitPrefix
+const limitPrefix = call.LimitPrefix
 
 // limit is a limit that can stop delivery in a partition.
 type limit int
@@ -140,7 +140,7 @@ func (m *Machine) explain(l limit, p *state.Partition, t *terms) string {
 	case limitIsolation:
 		text = "after a crash or an expired lease, a member gets one message at a time; acknowledge or nack the leased ones"
 	}
-	return LimitPrefix + limitNames[l] + ": " + text
+	return limitPrefix + limitNames[l] + ": " + text
 }
 
 // A follower that is far behind gets the whole state in one message, and keeps it in

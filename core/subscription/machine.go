@@ -203,7 +203,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 		ls.resumeAt = m.pauseEnd(h, st)
 		ls.gate.Sync(st.Breaker(), h.Now())
 		if resumedAt := m.notes.of(id).resumedAt; resumedAt != 0 {
-			ls.health.Resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
+			ls.health.resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
 		}
 	}
 	for _, id := range m.state.IDs() {

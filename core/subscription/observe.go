@@ -26,14 +26,14 @@ const (
 func (s scope) observe(h group.Host) {
 	d := s.m.delivery(s.st)
 	isAttended := len(s.st.Members()) > 0
-	s.ls.health.Observe(h.Now(), len(s.st.Partitions()), func(p model.Partition) HealthObservation {
+	s.ls.health.Observe(h.Now(), len(s.st.Partitions()), func(p model.Partition) healthObservation {
 		part := s.st.Partition(p)
-		counts := HealthCounts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
+		counts := healthCounts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
 		first := d.firstLease(p)
 		isAttended = isAttended || first.Holder != 0
-		return HealthObservation{HealthCounts: counts, Cursor: part.Cursor(), First: first}
+		return healthObservation{healthCounts: counts, Cursor: part.Cursor(), First: first}
 	})
-	s.ls.health.Attended(h.Now(), isAttended)
+	s.ls.health.attended(h.Now(), isAttended)
 }
 
 // observeAck takes an item of an ack that is about to be proposed.
@@ -73,7 +73,7 @@ func (s scope) observeNack(h group.Host, w *wait, req *call.NackCursors) {
 		w.holder = req.Member
 	}
 	if req.Unavailable != "" && lease.Holder != 0 {
-		s.ls.health.Failed(h.Now(), HealthFailure{PartitionOffset: last, Member: w.holder,
+		s.ls.health.Failed(h.Now(), healthFailure{PartitionOffset: last, Member: w.holder,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
 }
@@ -113,7 +113,7 @@ func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *
 		if len(part.Failed()) > notedFailures {
 			part.notes.edit(part.Failed()[notedFailures].Offset()).report = nil
 		}
-		s.ls.health.Failed(h.Now(), HealthFailure{
+		s.ls.health.Failed(h.Now(), healthFailure{
 			PartitionOffset: call.PartitionOffset{Partition: at.Partition, Offset: at.Offset},
 			Member:          note.member,
 			Error:           note.text,
@@ -209,26 +209,26 @@ func (s scope) describeFailed(p notedPartition, now model.Mono, age model.Wall) 
 	return out
 }
 
-func (d *orderedDelivery) firstLease(p model.Partition) HealthLease {
+func (d *orderedDelivery) firstLease(p model.Partition) healthLease {
 	return d.leaseOf(state.Place{Partition: p, Offset: d.st.Partition(p).Cursor()})
 }
 
-func (d *orderedDelivery) leaseOf(at state.Place) HealthLease {
+func (d *orderedDelivery) leaseOf(at state.Place) healthLease {
 	mem, part := d.at(at.Partition), d.st.Partition(at.Partition)
 	owner := d.ls.sessions[part.Owner()]
 	if owner == nil || part.IsAcked(at.Offset) {
-		return HealthLease{}
+		return healthLease{}
 	}
 	for _, l := range mem.leases {
 		if at.Offset < l.to {
-			return HealthLease{Holder: owner.joined, Offset: at.Offset, Since: l.since}
+			return healthLease{Holder: owner.joined, Offset: at.Offset, Since: l.since}
 		}
 	}
 	// Only the owner's reports show what it still has from an earlier leader.
 	if at.Offset >= mem.delivered && at.Offset < min(mem.reportedEnd, mem.backFrom) {
-		return HealthLease{Holder: owner.joined, Offset: at.Offset, Since: d.m.lead.since}
+		return healthLease{Holder: owner.joined, Offset: at.Offset, Since: d.m.lead.since}
 	}
-	return HealthLease{}
+	return healthLease{}
 }
 
 func (d *orderedDelivery) oldestLease() model.Mono {
@@ -251,22 +251,22 @@ func (d *orderedDelivery) leasedEnds() (ends []state.Place) {
 	return ends
 }
 
-func (d *sharedDelivery) firstLease(p model.Partition) HealthLease {
+func (d *sharedDelivery) firstLease(p model.Partition) healthLease {
 	for l := range d.noted(p).timedLeases() {
 		if l.State.Expires() {
-			return HealthLease{Holder: l.Session, Offset: l.From, Since: l.Since}
+			return healthLease{Holder: l.Session, Offset: l.From, Since: l.Since}
 		}
 	}
-	return HealthLease{}
+	return healthLease{}
 }
 
-func (d *sharedDelivery) leaseOf(at state.Place) HealthLease {
+func (d *sharedDelivery) leaseOf(at state.Place) healthLease {
 	part := d.noted(at.Partition)
 	held := part.Leases().Find(at.Offset)
 	if !held.State.HasLease() {
-		return HealthLease{}
+		return healthLease{}
 	}
-	return HealthLease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
+	return healthLease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
 }
 
 func (d *sharedDelivery) oldestLease() model.Mono {

@@ -14,7 +14,7 @@ import (
 
 // memberWork is the leader's memory of what a member has done.
 type memberWork struct {
-	outcomes    HealthOutcomes
+	outcomes    healthOutcomes
 	succeededAt model.Mono // 0: never
 	settledAt   model.Mono // its last ack or nack, or the delivery before which it held nothing
 	lastError   string
@@ -24,7 +24,7 @@ type memberWork struct {
 }
 
 // holderOf returns the session of a lease, or nil. The acks and nacks of Pub/Sub clients do not name their member.
-func (s scope) holderOf(lease HealthLease) *session { return s.ls.sessions[s.st.NameOf(lease.Holder)] }
+func (s scope) holderOf(lease healthLease) *session { return s.ls.sessions[s.st.NameOf(lease.Holder)] }
 
 // countSuccesses takes the messages that an ack is about to complete. holder may be nil.
 func (s scope) countSuccesses(now model.Mono, holder *session, item state.AckItem) {
@@ -65,7 +65,7 @@ func (s scope) failsAlone(now model.Mono, member model.MemberID, failingFor time
 	if holder := s.ls.sessions[member]; holder != nil {
 		succeededAt = holder.work.succeededAt
 	}
-	othersSucceed := succeededAt != 0 && now.Sub(succeededAt) <= min(failingFor/2, failingFor-PoisonAfter)
+	othersSucceed := succeededAt != 0 && now.Sub(succeededAt) <= min(failingFor/2, failingFor-poisonAfter)
 	// After an outage, the message with the longest backoff would otherwise be blamed once the others have succeeded.
 	return othersSucceed && !hasSeveralRepeatedFailures(s.st)
 }

@@ -23,7 +23,7 @@ func (m *Machine) pauseApplied(h group.Host, p *proposal, c *state.PauseCommand,
 			m.lead.subscription(c.ID).health.Paused(h.Now())
 			h.Info(fmt.Sprintf("subscription %s is paused", st.Ref()))
 		} else if !st.Pause().On && out.WasPaused {
-			m.lead.subscription(c.ID).health.Unpaused(h.Now())
+			m.lead.subscription(c.ID).health.unpaused(h.Now())
 			h.Info(fmt.Sprintf("subscription %s is resumed", st.Ref()))
 		}
 	}

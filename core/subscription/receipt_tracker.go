@@ -17,17 +17,17 @@ import (
 // ones. Silence shows the opposite only for a client that extends each lease when it receives the message, as Google's
 // subscribers do. A client is therefore in one of these states:
 //
-//	new      -> extends   it extends a lease while it is new, or within ShortLease of the delivery
+//	new      -> extends   it extends a lease while it is new, or within shortLease of the delivery
 //	new      -> silent    it has not done so in the time that its first delivery needs on a slow link
-//	silent   -> extends   it extends a lease within ShortLease of the delivery
+//	silent   -> extends   it extends a lease within shortLease of the delivery
 //
 // A silent client is served as by Google's service. The others have a send window, and one that extends also has short
 // leases, which its stream renews. Its unread messages are then free soon after the stream has ended.
 
 const (
-	// ShortLease is the shortest extension that Google's libraries ask for. A client that cannot reach a node for that
+	// shortLease is the shortest extension that Google's libraries ask for. A client that cannot reach a node for that
 	// long would lose the messages that it has read, too.
-	ShortLease = 10 * time.Second
+	shortLease = 10 * time.Second
 	// minUnreadTime is how long a stream can renew the leases of a client that extends, and now does nothing. It is the
 	// deadline with which most of Google's libraries open a stream.
 	minUnreadTime = time.Minute
@@ -52,8 +52,8 @@ const (
 	maxLosses = 2
 )
 
-// ReceiptTracker is what one client has shown. The zero value is a new client.
-type ReceiptTracker struct {
+// receiptTracker is what one client has shown. The zero value is a new client.
+type receiptTracker struct {
 	extends     bool
 	firstSentAt model.Mono    // 0: never
 	observation time.Duration // from then on
@@ -78,28 +78,28 @@ type receiptDelivery struct {
 	firstUnreadAt model.Mono
 }
 
-// ReceiptResume returns a new leader's Tracker of a client. A client that is stopping or full would not show again that it
+// receiptResume returns a new leader's Tracker of a client. A client that is stopping or full would not show again that it
 // extends its leases.
-func ReceiptResume(extendsOnReceipt bool) ReceiptTracker {
-	return ReceiptTracker{extends: extendsOnReceipt}
+func receiptResume(extendsOnReceipt bool) receiptTracker {
+	return receiptTracker{extends: extendsOnReceipt}
 }
 
 // ExtendsOnReceipt reports whether the client has been seen to extend a lease soon after its delivery.
-func (t *ReceiptTracker) ExtendsOnReceipt() bool { return t.extends }
+func (t *receiptTracker) ExtendsOnReceipt() bool { return t.extends }
 
 // LastRead returns the latest delivery that the client is known to have read, or 0.
-func (t *ReceiptTracker) LastRead() uint64 { return t.lastRead.number }
+func (t *receiptTracker) LastRead() uint64 { return t.lastRead.number }
 
-// FirstUnread returns the oldest delivery in the window, or 0.
-func (t *ReceiptTracker) FirstUnread() uint64 {
+// firstUnread returns the oldest delivery in the window, or 0.
+func (t *receiptTracker) firstUnread() uint64 {
 	if len(t.unread) == 0 {
 		return 0
 	}
 	return t.unread[0].number
 }
 
-// MaxUnreadTime returns how long a lease that the client has not extended can be renewed, if that exceeds its deadline.
-func (t *ReceiptTracker) MaxUnreadTime() time.Duration {
+// maxUnreadTime returns how long a lease that the client has not extended can be renewed, if that exceeds its deadline.
+func (t *receiptTracker) maxUnreadTime() time.Duration {
 	switch {
 	case t.extends:
 		return minUnreadTime
@@ -109,7 +109,7 @@ func (t *ReceiptTracker) MaxUnreadTime() time.Duration {
 	return 0
 }
 
-func (t *ReceiptTracker) isObserved(now model.Mono) bool {
+func (t *receiptTracker) isObserved(now model.Mono) bool {
 	return t.firstSentAt == 0 || now.Sub(t.firstSentAt) < t.observation
 }
 
@@ -119,20 +119,20 @@ func observationOf(bytes uint64, lease time.Duration) time.Duration {
 	transfer := time.Duration(bytes) * time.Second / slowLinkRate
 	// A client with such a lease answers within it, so only one that has not got the delivery is held back for longer.
 	// Node.js's library is one, and divides its link among five streams.
-	if lease <= ShortLease && 2*transfer > ShortLease {
+	if lease <= shortLease && 2*transfer > shortLease {
 		return min(2*transfer, minUnreadTime)
 	}
-	return min(max(transfer, minObservation), ShortLease)
+	return min(max(transfer, minObservation), shortLease)
 }
 
-// Sent takes a new delivery.
-func (t *ReceiptTracker) Sent(now model.Mono, number, bytes uint64, lease time.Duration) {
+// sent takes a new delivery.
+func (t *receiptTracker) sent(now model.Mono, number, bytes uint64, lease time.Duration) {
 	if t.firstSentAt == 0 {
 		t.firstSentAt = now
 		t.observation = observationOf(bytes, lease)
 	}
 	// Nothing else limits the list of a silent client.
-	for !t.extends && len(t.unread) > 0 && now.Sub(t.unread[0].sentAt) >= ShortLease {
+	for !t.extends && len(t.unread) > 0 && now.Sub(t.unread[0].sentAt) >= shortLease {
 		t.readBytes = t.unread[0].sentBytes
 		t.unread = t.unread[1:]
 	}
@@ -145,7 +145,7 @@ func (t *ReceiptTracker) Sent(now model.Mono, number, bytes uint64, lease time.D
 }
 
 // Settled takes an ack or a nack of one of the client's deliveries.
-func (t *ReceiptTracker) Settled(now model.Mono, number uint64) {
+func (t *receiptTracker) Settled(now model.Mono, number uint64) {
 	i, isUnread := slices.BinarySearchFunc(t.unread, number, func(d receiptDelivery, number uint64) int {
 		return cmp.Compare(d.number, number)
 	})
@@ -172,16 +172,16 @@ func (t *ReceiptTracker) Settled(now model.Mono, number uint64) {
 }
 
 // Extended takes an extension of one of the client's deliveries.
-func (t *ReceiptTracker) Extended(now model.Mono, number uint64) {
+func (t *receiptTracker) Extended(now model.Mono, number uint64) {
 	t.Settled(now, number)
-	isEarly := now.Sub(t.lastRead.sentAt) < ShortLease || t.isObserved(now)
+	isEarly := now.Sub(t.lastRead.sentAt) < shortLease || t.isObserved(now)
 	if number == t.lastRead.number && isEarly {
 		t.extends = true
 	}
 }
 
 // Lost empties the window, because the client will never read what is in it.
-func (t *ReceiptTracker) Lost() {
+func (t *receiptTracker) Lost() {
 	if len(t.unread) > 0 {
 		t.losses++
 	}
@@ -190,13 +190,13 @@ func (t *ReceiptTracker) Lost() {
 }
 
 // Idle reports that the client holds no message. It is not waiting for its handlers to end, then, and starts anew.
-func (t *ReceiptTracker) Idle() {
+func (t *receiptTracker) Idle() {
 	t.Lost()
 	t.losses = 0
 }
 
 // Room returns the bytes that the send window has left. A delivery may exceed them by one message.
-func (t *ReceiptTracker) Room(now model.Mono) uint64 {
+func (t *receiptTracker) Room(now model.Mono) uint64 {
 	isSilent := !t.extends && !t.isObserved(now)
 	if isSilent {
 		return math.MaxUint64

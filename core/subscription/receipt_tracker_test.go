@@ -14,17 +14,17 @@ const start = model.Mono(time.Hour)
 
 func TestOnlyAnEarlyExtensionCounts(t *testing.T) {
 	for name, c := range map[string]struct {
-		answer func(*ReceiptTracker)
+		answer func(*receiptTracker)
 		want   bool
 	}{
-		"early":     {func(r *ReceiptTracker) { r.Extended(start.Add(time.Second), 7) }, true},
-		"late":      {func(r *ReceiptTracker) { r.Extended(start.Add(ShortLease), 7) }, false},
-		"ack":       {func(r *ReceiptTracker) { r.Settled(start, 7) }, false},
-		"other":     {func(r *ReceiptTracker) { r.Extended(start, 6) }, false},
-		"ack first": {func(r *ReceiptTracker) { r.Settled(start, 7); r.Extended(start, 7) }, true},
+		"early":     {func(r *receiptTracker) { r.Extended(start.Add(time.Second), 7) }, true},
+		"late":      {func(r *receiptTracker) { r.Extended(start.Add(shortLease), 7) }, false},
+		"ack":       {func(r *receiptTracker) { r.Settled(start, 7) }, false},
+		"other":     {func(r *receiptTracker) { r.Extended(start, 6) }, false},
+		"ack first": {func(r *receiptTracker) { r.Settled(start, 7); r.Extended(start, 7) }, true},
 	} {
-		var r ReceiptTracker
-		r.Sent(start, 7, 10, time.Minute)
+		var r receiptTracker
+		r.sent(start, 7, 10, time.Minute)
 		c.answer(&r)
 		if got := r.ExtendsOnReceipt(); got != c.want {
 			t.Errorf("%s: got %v", name, got)
@@ -33,8 +33,8 @@ func TestOnlyAnEarlyExtensionCounts(t *testing.T) {
 }
 
 func TestASilentClientHasNoWindowAndNoGrowingList(t *testing.T) {
-	var r ReceiptTracker
-	r.Sent(start, 1, minWindowBytes, time.Minute)
+	var r receiptTracker
+	r.sent(start, 1, minWindowBytes, time.Minute)
 	if got := r.Room(start.Add(minObservation - 1)); got != 0 {
 		t.Errorf("a new client has room for %d bytes", got)
 	}
@@ -43,47 +43,47 @@ func TestASilentClientHasNoWindowAndNoGrowingList(t *testing.T) {
 		if r.Room(now) != math.MaxUint64 {
 			t.Fatalf("delivery %d has a limit", number)
 		}
-		r.Sent(now, number, minWindowBytes, time.Minute)
+		r.sent(now, number, minWindowBytes, time.Minute)
 		now = now.Add(time.Second)
 	}
-	if len(r.unread) > int(ShortLease/time.Second) {
+	if len(r.unread) > int(shortLease/time.Second) {
 		t.Errorf("%d deliveries are remembered", len(r.unread))
 	}
 }
 
 func TestALargeFirstDeliveryIsObservedForLonger(t *testing.T) {
-	var r ReceiptTracker
-	r.Sent(start, 1, 1<<20, time.Minute)
-	end := start.Add(ShortLease)
+	var r receiptTracker
+	r.sent(start, 1, 1<<20, time.Minute)
+	end := start.Add(shortLease)
 	if r.Room(end-1) != 0 || r.Room(end) != math.MaxUint64 {
 		t.Errorf("the room is %d, and then %d", r.Room(end-1), r.Room(end))
 	}
 }
 
 func TestALargeFirstDeliveryCanOutlastAShortLease(t *testing.T) {
-	var slow, stub ReceiptTracker
-	slow.Sent(start, 1, 500_000, ShortLease)
-	stub.Sent(start, 1, 500_000, ShortLease)
+	var slow, stub receiptTracker
+	slow.sent(start, 1, 500_000, shortLease)
+	stub.sent(start, 1, 500_000, shortLease)
 	arrival := start.Add(25 * time.Second)
-	if slow.Room(arrival) != 0 || start.Add(slow.MaxUnreadTime()) < arrival {
-		t.Errorf("the room is %d, and the lease lasts %v", slow.Room(arrival), slow.MaxUnreadTime())
+	if slow.Room(arrival) != 0 || start.Add(slow.maxUnreadTime()) < arrival {
+		t.Errorf("the room is %d, and the lease lasts %v", slow.Room(arrival), slow.maxUnreadTime())
 	}
 	slow.Extended(arrival, 1)
 	if !slow.ExtendsOnReceipt() {
 		t.Error("the extension does not count")
 	}
 	stub.Settled(start, 1)
-	if stub.Room(start.Add(minObservation)) != math.MaxUint64 || stub.MaxUnreadTime() != 0 {
+	if stub.Room(start.Add(minObservation)) != math.MaxUint64 || stub.maxUnreadTime() != 0 {
 		t.Error("a client that has only acked is still observed")
 	}
 }
 
 func TestTheWindowClosesForAClientThatStopsReading(t *testing.T) {
-	var r ReceiptTracker
-	r.Sent(start, 1, 10, time.Minute)
+	var r receiptTracker
+	r.sent(start, 1, 10, time.Minute)
 	r.Extended(start, 1)
-	r.Sent(start, 2, 10, time.Minute)
-	r.Sent(start, 3, 10, time.Minute)
+	r.sent(start, 2, 10, time.Minute)
+	r.sent(start, 3, 10, time.Minute)
 	later := start.Add(maxUnreadAge)
 	if r.Room(later-1) == 0 || r.Room(later) != 0 {
 		t.Errorf("the room is %d, and then %d", r.Room(later-1), r.Room(later))
@@ -98,7 +98,7 @@ func TestTheWindowClosesForAClientThatStopsReading(t *testing.T) {
 // that takes, and the longest time for which the link was busy in advance.
 func transfer(messages int, bytesPerSecond float64) (took, longestQueue time.Duration) {
 	const size = 100_000
-	var r ReceiptTracker
+	var r receiptTracker
 	var arrivals []model.Mono
 	linkFreeAt := start
 	for now, read := start, 0; read < messages; now = now.Add(100 * time.Millisecond) {
@@ -109,7 +109,7 @@ func transfer(messages int, bytesPerSecond float64) (took, longestQueue time.Dur
 		for len(arrivals) < messages && r.Room(now) > 0 {
 			linkFreeAt = max(linkFreeAt, now).Add(time.Duration(size / bytesPerSecond * float64(time.Second)))
 			arrivals = append(arrivals, linkFreeAt)
-			r.Sent(now, uint64(len(arrivals)), size, time.Minute)
+			r.sent(now, uint64(len(arrivals)), size, time.Minute)
 		}
 		longestQueue = max(longestQueue, linkFreeAt.Sub(now))
 	}
@@ -125,7 +125,7 @@ func TestTheWindowFitsTheLink(t *testing.T) {
 		t.Errorf("10 MB take %v at 1 Mbit/s, with a queue of %v", took, queue)
 	}
 	for _, bytesPerSecond := range []float64{500_000, 1e6, 3e6, 1e7} {
-		if _, queue := transfer(600, bytesPerSecond); queue >= ShortLease/2 {
+		if _, queue := transfer(600, bytesPerSecond); queue >= shortLease/2 {
 			t.Errorf("at %v bytes a second, the queue is %v", bytesPerSecond, queue)
 		}
 	}
@@ -138,14 +138,14 @@ func TestAnswersInBurstsDoNotWidenTheWindow(t *testing.T) {
 		maxWindow      = minWindowBytes + promptGain*bytesPerSecond*uint64(windowTime/time.Second)
 	)
 	rapid.Check(t, func(t *rapid.T) {
-		var r ReceiptTracker
+		var r receiptTracker
 		var arrivals []model.Mono
 		now := start
 		linkFreeAt := start
 		send := func(bytes uint64) {
 			linkFreeAt = max(linkFreeAt, now).Add(time.Duration(bytes) * time.Second / bytesPerSecond)
 			arrivals = append(arrivals, linkFreeAt)
-			r.Sent(now, uint64(len(arrivals)), bytes, time.Minute)
+			r.sent(now, uint64(len(arrivals)), bytes, time.Minute)
 		}
 		send(8000)
 		now = linkFreeAt

@@ -43,7 +43,7 @@ func TestAFailureFromBeforeVersion3BecomesADeadLetterWithoutACause(t *testing.T)
 	for _, a := range c.letters[0].Attributes {
 		got[a.Name] = a.Value
 	}
-	if got[AttributeCause] != "" || got[AttributeReason] != "not acknowledged in 1 deliveries; 1 are allowed" {
+	if got[AttributeCause] != "" || got[attributeReason] != "not acknowledged in 1 deliveries; 1 are allowed" {
 		t.Errorf("the letter has the attributes %v", got)
 	}
 	c.machine().EachDeadLetterCount(func(cause string, n uint64) {

@@ -18,8 +18,8 @@ func isSharePull(consumer call.Consumer, scope *call.Scope) bool {
 	return consumer == call.ConsumerShare && scope != nil
 }
 
-func (mb memberBacklog) held() ShareHeld {
-	return ShareHeld{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
+func (mb memberBacklog) held() shareHeld {
+	return shareHeld{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
 }
 
 // holdsBackGrant reports whether a share consumer's pull must wait before it reads, and then sets its wait limit.
@@ -29,7 +29,7 @@ func (d *sharedDelivery) holdsBackGrant(now model.Mono, req *call.Grant, resp *c
 		return false
 	}
 	c, session := d.worker(req.Member), d.ls.sessions[req.Member].joined
-	var race ShareRace
+	var race shareRace
 	for i := range d.reservations {
 		if r := &d.reservations[i]; r.session == session && r.expires > now && !r.scope.Equal(req.Scope) {
 			race.Reserved += r.messages
@@ -85,7 +85,7 @@ func (d *sharedDelivery) refusesLease(h group.Host, w *wait, mb *state.Member, e
 
 // keepFewPartitions trims a share consumer's pull to its first partitions.
 func (d *sharedDelivery) keepFewPartitions(p *state.LeasePull, c *competing, plan *leasePlan) {
-	if p.Consumer != call.ConsumerShare || len(p.Spans) <= 1 || c.flow.HasCredit(p.MaxMessages()) {
+	if p.Consumer != call.ConsumerShare || len(p.Spans) <= 1 || c.flow.hasCredit(p.MaxMessages()) {
 		return
 	}
 	waiting := 0
@@ -94,7 +94,7 @@ func (d *sharedDelivery) keepFewPartitions(p *state.LeasePull, c *competing, pla
 			waiting++
 		}
 	}
-	limit := c.flow.MaxPartitions(waiting, len(d.st.Members()))
+	limit := c.flow.maxPartitions(waiting, len(d.st.Members()))
 	kept := map[model.Partition]bool{}
 	p.Spans = slices.DeleteFunc(p.Spans, func(s state.LeaseSpan) bool {
 		if len(kept) < limit {
@@ -120,7 +120,7 @@ func (d *sharedDelivery) keepFewKeys(p *state.LeasePull, c *competing) {
 			}
 		}
 	}
-	if !c.flow.HasCredit(deliverable) {
+	if !c.flow.hasCredit(deliverable) {
 		members := uint64(len(d.st.Members()))
 		p.Messages = min(p.Messages, (deliverable+members-1)/members)
 	}

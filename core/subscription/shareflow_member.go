@@ -31,7 +31,7 @@ import (
 // messages depends on it. The caller must:
 //
 //  1. Call Ask for every grant, Admit before it proposes a lease, and Delivered when that is applied.
-//  2. Keep a delivery to MaxPartitions and to a share of the keys, unless the member has credit for it.
+//  2. Keep a delivery to maxPartitions and to a share of the keys, unless the member has credit for it.
 //  3. Report renewals with Renewed.
 
 const (
@@ -46,21 +46,21 @@ const (
 	maxLosers = 16
 )
 
-// ShareHeld describes a member's leases.
-type ShareHeld struct {
+// shareHeld describes a member's leases.
+type shareHeld struct {
 	Messages       uint64
 	Since          model.Mono // when the oldest began
 	LatestDelivery uint64     // the highest number; 0: it has none
 }
 
-// ShareMember is what a share consumer has been seen to do. The zero value is a new one.
-type ShareMember struct {
+// shareMember is what a share consumer has been seen to do. The zero value is a new one.
+type shareMember struct {
 	firstScope   *call.Scope
 	hasSeveral   bool // partitions
 	prefetches   bool // it has asked a node for more while it held that node's messages
 	hasRenewed   bool
 	hasSettled   bool
-	held         ShareHeld // when last seen
+	held         shareHeld // when last seen
 	credit       uint64
 	creditHalved model.Mono
 
@@ -74,21 +74,21 @@ type ShareMember struct {
 	headStartEnd model.Mono    // 0: it has not begun
 }
 
-// ShareVerdict is the response to a grant.
-type ShareVerdict struct {
+// shareVerdict is the response to a grant.
+type shareVerdict struct {
 	Waits bool
 	// Limit is how long the pull waits for another one's head start, or 0 if it waits for the member.
 	Limit time.Duration
 }
 
-// ShareRace is what a pull competes with, and for.
-type ShareRace struct {
+// shareRace is what a pull competes with, and for.
+type shareRace struct {
 	Reserved    uint64 // messages that the member's other pulls are reading
 	HasMessages bool   // some are known to wait in the pull's scope
 }
 
 // Ask reports whether a pull must wait before it reads.
-func (m *ShareMember) Ask(now model.Mono, req *call.Grant, held ShareHeld, race ShareRace) ShareVerdict {
+func (m *shareMember) Ask(now model.Mono, req *call.Grant, held shareHeld, race shareRace) shareVerdict {
 	if m.firstScope == nil {
 		m.firstScope = req.Scope
 	}
@@ -99,36 +99,36 @@ func (m *ShareMember) Ask(now model.Mono, req *call.Grant, held ShareHeld, race 
 	}
 	m.observe(now, held)
 	if m.isBusy(now, 0) {
-		return ShareVerdict{Waits: true}
+		return shareVerdict{Waits: true}
 	}
 	if m.isBusy(now, race.Reserved) { // its read would be wasted
 		if race.HasMessages {
 			m.addLoser(req.Scope)
 		}
-		return ShareVerdict{Waits: true}
+		return shareVerdict{Waits: true}
 	}
 	return m.takeTurn(now, req.Scope)
 }
 
 // takeTurn lets the oldest loser go first. Otherwise the node that is nearest to the coordinator would always win.
-func (m *ShareMember) takeTurn(now model.Mono, scope *call.Scope) ShareVerdict {
+func (m *shareMember) takeTurn(now model.Mono, scope *call.Scope) shareVerdict {
 	if m.headStartEnd != 0 && now >= m.headStartEnd { // others have taken its messages, or its node has gone
 		m.losers = slices.Delete(m.losers, 0, 1)
 		m.headStartEnd = 0
 	}
 	if len(m.losers) == 0 {
-		return ShareVerdict{}
+		return shareVerdict{}
 	}
 	if m.headStartEnd == 0 {
 		m.headStartEnd = now.Add(headStart)
 	}
 	if m.losers[0].Equal(scope) {
-		return ShareVerdict{}
+		return shareVerdict{}
 	}
-	return ShareVerdict{Waits: true, Limit: m.headStartEnd.Sub(now)}
+	return shareVerdict{Waits: true, Limit: m.headStartEnd.Sub(now)}
 }
 
-func (m *ShareMember) addLoser(scope *call.Scope) {
+func (m *shareMember) addLoser(scope *call.Scope) {
 	if len(m.losers) < maxLosers && !slices.ContainsFunc(m.losers, scope.Equal) {
 		m.losers = append(m.losers, scope)
 	}
@@ -136,7 +136,7 @@ func (m *ShareMember) addLoser(scope *call.Scope) {
 
 // Admit reports whether a pull may lease what it has read. proposed counts the messages that the member's other pulls
 // want in the same entry.
-func (m *ShareMember) Admit(now model.Mono, scope *call.Scope, held ShareHeld, proposed uint64) bool {
+func (m *shareMember) Admit(now model.Mono, scope *call.Scope, held shareHeld, proposed uint64) bool {
 	m.observe(now, held)
 	if m.isBusy(now, proposed) {
 		m.addLoser(scope)
@@ -147,11 +147,11 @@ func (m *ShareMember) Admit(now model.Mono, scope *call.Scope, held ShareHeld, p
 	return true
 }
 
-// HasCredit reports whether the member can be expected to settle so many messages quickly.
-func (m *ShareMember) HasCredit(messages uint64) bool { return messages <= m.credit }
+// hasCredit reports whether the member can be expected to settle so many messages quickly.
+func (m *shareMember) hasCredit(messages uint64) bool { return messages <= m.credit }
 
-// MaxPartitions returns the member's share of the partitions that have waiting messages.
-func (m *ShareMember) MaxPartitions(waiting, members int) int {
+// maxPartitions returns the member's share of the partitions that have waiting messages.
+func (m *shareMember) maxPartitions(waiting, members int) int {
 	if !m.hasSettled { // the other members may be about to join
 		return 1
 	}
@@ -159,7 +159,7 @@ func (m *ShareMember) MaxPartitions(waiting, members int) int {
 }
 
 // Delivered notes that the member has got messages.
-func (m *ShareMember) Delivered(now model.Mono, messages uint64) {
+func (m *shareMember) Delivered(now model.Mono, messages uint64) {
 	if m.held.Messages == 0 {
 		m.held.Since = now
 	}
@@ -168,9 +168,9 @@ func (m *ShareMember) Delivered(now model.Mono, messages uint64) {
 	m.busyUntil = now.Add(signLifetime)
 }
 
-// Renewed notes that the member has renewed messages of a delivery. Java's client hangs if it renews at one node while
+// renewed notes that the member has renewed messages of a delivery. Java's client hangs if it renews at one node while
 // it accepts at another, so the member never prefetches again.
-func (m *ShareMember) Renewed(now model.Mono, delivery uint64) {
+func (m *shareMember) renewed(now model.Mono, delivery uint64) {
 	m.hasRenewed = true
 	if m.lockedAt == 0 { // an earlier leader has made the delivery
 		m.lockedAt = now
@@ -182,7 +182,7 @@ func (m *ShareMember) Renewed(now model.Mono, delivery uint64) {
 }
 
 // observe takes the member's current leases.
-func (m *ShareMember) observe(now model.Mono, held ShareHeld) {
+func (m *shareMember) observe(now model.Mono, held shareHeld) {
 	if periods := now.Sub(m.creditHalved) / quickTime; periods > 0 {
 		m.credit >>= periods
 		m.creditHalved = now
@@ -200,13 +200,13 @@ func (m *ShareMember) observe(now model.Mono, held ShareHeld) {
 	}
 }
 
-func (m *ShareMember) isQuick(now model.Mono) bool {
+func (m *shareMember) isQuick(now model.Mono) bool {
 	return m.held.Messages == 0 || now.Sub(m.held.Since) < quickTime
 }
 
-func (m *ShareMember) isBusy(now model.Mono, proposed uint64) bool {
+func (m *shareMember) isBusy(now model.Mono, proposed uint64) bool {
 	hasMessages := m.held.LatestDelivery > m.abandoned || proposed > 0
-	hasCredit := m.isQuick(now) && m.HasCredit(m.held.Messages+proposed)
+	hasCredit := m.isQuick(now) && m.hasCredit(m.held.Messages+proposed)
 	mayPrefetch := m.prefetches && !m.hasRenewed && hasCredit
 	return m.hasSeveral && hasMessages && !mayPrefetch
 }

@@ -15,9 +15,9 @@ func scopeOf(partitions ...model.Partition) *call.Scope { return &call.Scope{Par
 // rig plays the coordinator for one member.
 type rig struct {
 	*testing.T
-	ShareMember
+	shareMember
 	now        model.Mono
-	leases     ShareHeld
+	leases     shareHeld
 	deliveries uint64
 }
 
@@ -34,13 +34,13 @@ func (r *rig) wait(d time.Duration) { r.now = r.now.Add(d) }
 
 func (r *rig) expect(who string, scope *call.Scope, mayRead bool) {
 	r.Helper()
-	if v := r.Ask(r.now, &call.Grant{Scope: scope}, r.leases, ShareRace{}); v.Waits == mayRead {
+	if v := r.Ask(r.now, &call.Grant{Scope: scope}, r.leases, shareRace{}); v.Waits == mayRead {
 		r.Fatalf("%s at partitions %v: got %+v", who, scope.Partitions, v)
 	}
 }
 
 func (r *rig) prefetch(scope *call.Scope) (mayRead bool) {
-	return !r.Ask(r.now, &call.Grant{Scope: scope, Prefetches: true}, r.leases, ShareRace{}).Waits
+	return !r.Ask(r.now, &call.Grant{Scope: scope, Prefetches: true}, r.leases, shareRace{}).Waits
 }
 
 func (r *rig) deliver(scope *call.Scope, messages uint64) {
@@ -59,7 +59,7 @@ func (r *rig) deliver(scope *call.Scope, messages uint64) {
 
 func (r *rig) settleAfter(d time.Duration) {
 	r.wait(d)
-	r.leases = ShareHeld{}
+	r.leases = shareHeld{}
 }
 
 func TestASlowMemberHasOneDeliveryAtATime(t *testing.T) {
@@ -103,7 +103,7 @@ func TestOnlyAQuickMemberThatPrefetchesGetsMore(t *testing.T) {
 			r.prefetch(nodeA)
 		}
 		if c.renews {
-			r.Renewed(r.now, r.deliveries)
+			r.renewed(r.now, r.deliveries)
 		}
 		r.settleAfter(10 * time.Millisecond)
 		r.expect(name, nodeA, true)
@@ -129,7 +129,7 @@ func TestARenewalKeepsAMemberBusy(t *testing.T) {
 	r.deliver(nodeA, 1)
 	r.wait(10 * time.Second)
 	r.expect("a silent member", nodeB, true)
-	r.Renewed(r.now, r.deliveries)
+	r.renewed(r.now, r.deliveries)
 	r.wait(10 * time.Second)
 	r.expect("a member whose next renewal is due", nodeB, false)
 	r.wait(signLifetime)
@@ -141,7 +141,7 @@ func TestTheLosersOfARaceGoFirst(t *testing.T) {
 	if !r.Admit(r.now, nodeA, r.leases, 0) || r.Admit(r.now, nodeB, r.leases, 1) {
 		t.Fatal("one entry must admit only the first pull")
 	}
-	if !r.Ask(r.now, &call.Grant{Scope: nodeC}, r.leases, ShareRace{Reserved: 1, HasMessages: true}).Waits {
+	if !r.Ask(r.now, &call.Grant{Scope: nodeC}, r.leases, shareRace{Reserved: 1, HasMessages: true}).Waits {
 		t.Fatal("a pull may read beside another one")
 	}
 	r.expect("the winner", nodeA, false)
@@ -156,13 +156,13 @@ func TestTheLosersOfARaceGoFirst(t *testing.T) {
 
 func TestADeliveryHasAShareOfThePartitions(t *testing.T) {
 	r := newRig(t, scopeOf(0, 1, 2))
-	if got := r.MaxPartitions(8, 1); got != 1 {
+	if got := r.maxPartitions(8, 1); got != 1 {
 		t.Errorf("the first delivery may have %d partitions", got)
 	}
 	r.deliver(nodeA, 10)
 	r.settleAfter(time.Minute)
 	r.expect("a free member", nodeA, true)
-	if got := r.MaxPartitions(8, 3); got != 3 {
+	if got := r.maxPartitions(8, 3); got != 3 {
 		t.Errorf("a later delivery may have %d of 8 partitions for 3 members", got)
 	}
 }

@@ -25,12 +25,12 @@ const assumedDeadline = time.Minute
 
 // streamClient is what a leader remembers of the client of a Pub/Sub stream.
 type streamClient struct {
-	ReceiptTracker
+	receiptTracker
 	stream uint64 // see call.Buffered
 }
 
 func newStreamClient(mb *state.Member) *streamClient {
-	return &streamClient{ReceiptTracker: ReceiptResume(mb.ExtendsOnReceipt())}
+	return &streamClient{receiptTracker: receiptResume(mb.ExtendsOnReceipt())}
 }
 
 // noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
@@ -56,13 +56,13 @@ func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
 	}
 	if held.leased == 0 {
 		c.client.Idle()
-	} else if held.latestDelivery < c.client.FirstUnread() {
+	} else if held.latestDelivery < c.client.firstUnread() {
 		c.client.Lost() // the leases have expired, or were ended by a seek or taken back
 	}
 	return c.client.Room(now)
 }
 
-// hasShortLeases reports whether a client's leases last for ShortLease until it extends them.
+// hasShortLeases reports whether a client's leases last for shortLease until it extends them.
 func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false
@@ -91,7 +91,7 @@ func (d *sharedDelivery) noteExtended(h group.Host, session, delivery uint64) (h
 	if !wasShort && d.hasShortLeases(c.client) {
 		for p := range d.st.Partitions() {
 			part := d.noted(model.Partition(p))
-			part.notes.timers.Shorten(part.Leases(), session, h.Now().Add(ShortLease))
+			part.notes.timers.Shorten(part.Leases(), session, h.Now().Add(shortLease))
 		}
 	}
 	return wasClosed
@@ -160,7 +160,7 @@ func (d *sharedDelivery) renewUnread(h group.Host, req *call.ExtendUnreadLeases)
 		var lastRead uint64
 		if c.client != nil {
 			lastRead = c.client.LastRead()
-			renewal.MaxAge = max(renewal.MaxAge, c.client.MaxUnreadTime())
+			renewal.MaxAge = max(renewal.MaxAge, c.client.maxUnreadTime())
 		}
 		if d.isWorking(mb.Joined(), req.Deliveries) {
 			renewal.LastRead = lastRead

@@ -51,7 +51,7 @@ func (s *testStream) live(d time.Duration) {
 	for ; d > 0; d -= 2 * time.Second {
 		s.keepAlive(2 * time.Second)
 		s.unextended = must[*call.UnreadExtended](s.bench, &call.ExtendUnreadLeases{Target: target(), Member: s.member,
-			Deliveries: s.unextended, Extension: ShortLease}).Deliveries
+			Deliveries: s.unextended, Extension: shortLease}).Deliveries
 	}
 }
 
@@ -79,7 +79,7 @@ func TestUnreadMessagesExpireSoonAfterTheirStream(t *testing.T) {
 	s.take(2) // before the client was seen to extend
 	s.extendNamed(first, 0, 30*time.Second)
 	s.take(3)
-	s.keepAlive(ShortLease + time.Second)
+	s.keepAlive(shortLease + time.Second)
 	s.wantLeased(0)
 	if got := s.attempts(1, 2); !slices.Equal(got, []uint32{1, 1}) {
 		t.Errorf("the expiries have used %v attempts", got)
@@ -94,7 +94,7 @@ func TestANewLeaderKnowsThatAClientExtendsOnReceipt(t *testing.T) {
 	s.extendNamed(s.take(2), 1, time.Minute)
 	s.failover()
 	s.wantGave(s.take(3), got{2, 1})
-	s.keepAlive(ShortLease + time.Second)
+	s.keepAlive(shortLease + time.Second)
 	s.wantLeased(0, 1)
 }
 
@@ -106,7 +106,7 @@ func TestAnExtensionAfterTheAckCounts(t *testing.T) {
 		Offsets: at(0, 0), Deliveries: []uint64{first.Delivery}, Extension: 10 * time.Second},
 		model.FailedPrecondition, model.ReasonFenced)
 	s.take(2)
-	s.keepAlive(ShortLease + time.Second)
+	s.keepAlive(shortLease + time.Second)
 	s.wantLeased()
 }
 
@@ -159,7 +159,7 @@ func TestUnreadMessagesStayLeasedWhileTheClientWorks(t *testing.T) {
 	s.live(90 * time.Second)
 	s.wantLeased(0, 1)
 	s.ackNamed(first, 0)
-	s.live(ShortLease + 2*time.Second)
+	s.live(shortLease + 2*time.Second)
 	s.wantLeased()
 	s.wantGave(s.take(3), got{1, 2}, got{2, 1})
 }
@@ -281,7 +281,7 @@ func TestAStreamThatReadsOnIsNotStopping(t *testing.T) {
 	other.take(0)
 	later := s.take(2)
 	s.wantGave(later, got{1, 1})
-	s.extendNamed(later, 1, ShortLease)
+	s.extendNamed(later, 1, shortLease)
 	s.wantGave(s.take(1), got{0, 2})
 }
 
@@ -364,7 +364,7 @@ func TestARetryGoesToAnIdleMemberWhileStreamsMayBeStopping(t *testing.T) {
 func TestARetryThatExpiresReturnsAtAVaryingTime(t *testing.T) {
 	s := newStream(t, model.SubscriptionSettings{})
 	first := s.take(1)
-	s.extendNamed(first, 0, ShortLease)
+	s.extendNamed(first, 0, shortLease)
 	s.giveBack("anyone", first, 0, 0)
 	var waits []time.Duration
 	for sentAt := s.Mono; len(waits) < 6; s.keepAlive(100 * time.Millisecond) {
@@ -374,7 +374,7 @@ func TestARetryThatExpiresReturnsAtAVaryingTime(t *testing.T) {
 		}
 	}
 	shortest, longest := slices.Min(waits[1:]), slices.Max(waits[1:])
-	if longest-shortest < maxExpiryJitter/4 || longest > ShortLease+maxExpiryJitter+time.Second {
+	if longest-shortest < maxExpiryJitter/4 || longest > shortLease+maxExpiryJitter+time.Second {
 		t.Errorf("the message was delivered again after %v", waits[1:])
 	}
 }

@@ -29,15 +29,15 @@ type Store = model.ObjectStore
 // Info describes an object in a listing.
 type Info = model.ObjectInfo
 
-// MaxKeyBytes is the maximum length of a key.
-const MaxKeyBytes = 255
+// maxKeyBytes is the maximum length of a key.
+const maxKeyBytes = 255
 
 // ValidateKey checks that key consists of slash-separated, non-empty elements of the
 // characters a-z 0-9 . _ - that do not start with a dot. Callers also never use one key
 // as the directory of another, so a store can map keys to files.
 func ValidateKey(key string) error {
-	if len(key) > MaxKeyBytes {
-		return fmt.Errorf("%w: %d bytes exceed the maximum of %d", ErrInvalidKey, len(key), MaxKeyBytes)
+	if len(key) > maxKeyBytes {
+		return fmt.Errorf("%w: %d bytes exceed the maximum of %d", ErrInvalidKey, len(key), maxKeyBytes)
 	}
 	for element := range strings.SplitSeq(key, "/") {
 		if element == "" || element[0] == '.' || strings.Trim(element, "abcdefghijklmnopqrstuvwxyz0123456789._-") != "" {

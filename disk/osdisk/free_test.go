@@ -11,7 +11,7 @@ import (
 func TestFreeFailsOnceTheDirectoryIsGone(t *testing.T) {
 	for name, remove := range map[string]func(dir string) error{
 		"removed": os.RemoveAll,
-		"emptied": func(dir string) error { return os.Remove(filepath.Join(dir, LockFile)) },
+		"emptied": func(dir string) error { return os.Remove(filepath.Join(dir, lockFile)) },
 		"replaced": func(dir string) error {
 			return errors.Join(os.Rename(dir, dir+".old"), os.CopyFS(dir, os.DirFS(dir+".old")))
 		},

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GoneFolder holds large files that were removed, until the disk has taken them back.
-// Like LockFile it is hidden from ReadDir; mostly it is not there.
-const GoneFolder = "REMOVED"
+// goneFolder holds large files that were removed, until the disk has taken them back.
+// Like lockFile it is hidden from ReadDir; mostly it is not there.
+const goneFolder = "REMOVED"
 
 // goneBytes is from which size on a file goes there: a file system may take a second for
 // a gigabyte, and all that is written to the disk meanwhile is slow.
@@ -65,7 +65,7 @@ func newGone(filling func() bool) *gone {
 }
 
 // IsOwn says whether a name in a data folder is this package's own.
-func IsOwn(name string) bool { return name == LockFile || name == GoneFolder }
+func IsOwn(name string) bool { return name == lockFile || name == goneFolder }
 
 // put takes a large file out of sight; false: it is to be removed like any other.
 func (g *gone) put(dir, file string) bool {
@@ -75,7 +75,7 @@ func (g *gone) put(dir, file string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	to := filepath.Join(dir, GoneFolder)
+	to := filepath.Join(dir, goneFolder)
 	if err := MkdirOwned(to, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return false
 	}
@@ -178,7 +178,7 @@ func (g *gone) close() {
 func (f *FS) TakeBack() {
 	f.gone.mu.Lock()
 	defer f.gone.mu.Unlock()
-	if dir := filepath.Join(f.dir, GoneFolder); !f.readOnly {
+	if dir := filepath.Join(f.dir, goneFolder); !f.readOnly {
 		if _, err := os.Stat(dir); err == nil {
 			f.gone.begin(dir)
 		}

@@ -15,7 +15,7 @@ import (
 func awaitGone(t *testing.T, dir string) {
 	t.Helper()
 	for t.Context().Err() == nil {
-		if _, err := os.Stat(filepath.Join(dir, GoneFolder)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(dir, goneFolder)); errors.Is(err, fs.ErrNotExist) {
 			return
 		}
 	}
@@ -48,7 +48,7 @@ func TestNobodyWaitsForTheDiskToTakeLargeFilesBack(t *testing.T) {
 	if there, err := f.ReadDir("."); err != nil || len(there) != 0 {
 		t.Fatalf("%v %v", there, err)
 	}
-	if left, err := os.ReadDir(filepath.Join(dir, GoneFolder)); err != nil || len(left) != 2 {
+	if left, err := os.ReadDir(filepath.Join(dir, goneFolder)); err != nil || len(left) != 2 {
 		t.Fatalf("the disk was waited for: %v %v", left, err)
 	}
 	if err := f.Close(); err != nil {
@@ -64,7 +64,7 @@ func TestNobodyWaitsForTheDiskToTakeLargeFilesBack(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if there, err := os.ReadDir(dir); err != nil || len(there) != 1 || !strings.Contains(there[0].Name(), LockFile) {
+	if there, err := os.ReadDir(dir); err != nil || len(there) != 1 || !strings.Contains(there[0].Name(), lockFile) {
 		t.Fatalf("%v %v", there, err)
 	}
 }
@@ -84,7 +84,7 @@ func TestAFullDiskHasItsRoomAtOnce(t *testing.T) {
 	if err := errors.Join(file.Truncate(goneBytes), file.Close(), f.Remove("RESERVE")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(f.dir, GoneFolder)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(f.dir, goneFolder)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("it waits for the disk: %v", err)
 	}
 	if err := f.lock.Close(); err != nil {
@@ -116,7 +116,7 @@ func TestFilesAreTakenBackInPiecesUnlessTheyAreRead(t *testing.T) {
 		left, most, rests := int64(size), int64(0), 0
 		f.gone.rest = func(time.Duration) bool {
 			now := int64(0)
-			if all, err := filepath.Glob(filepath.Join(f.dir, GoneFolder, "*")); err == nil && len(all) == 1 {
+			if all, err := filepath.Glob(filepath.Join(f.dir, goneFolder, "*")); err == nil && len(all) == 1 {
 				if st, err := os.Stat(all[0]); err == nil {
 					now = st.Size()
 				}

@@ -18,8 +18,8 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 )
 
-// LockFile is the lock in the folder itself; hidden from ReadDir.
-const LockFile = "LOCK"
+// lockFile is the lock in the folder itself; hidden from ReadDir.
+const lockFile = "LOCK"
 
 // FS is an open, locked folder.
 type FS struct {
@@ -50,7 +50,7 @@ func (f *FS) filling() bool {
 // HasLock says that a folder was opened here once: whether it is now only Open
 // can tell.
 func HasLock(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, LockFile))
+	_, err := os.Stat(filepath.Join(dir, lockFile))
 	return err == nil
 }
 
@@ -64,7 +64,7 @@ func Open(dir string) (*FS, error) {
 	if err := makeDurable(dir); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
-	lock, err := OpenOwned(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o640)
+	lock, err := OpenOwned(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("open the data directory's lock: %w", err)
 	}

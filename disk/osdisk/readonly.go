@@ -17,7 +17,7 @@ func OpenReadOnly(dir string) (*FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, err := os.Open(filepath.Join(dir, LockFile))
+	lock, err := os.Open(filepath.Join(dir, lockFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		lock, err = os.Open(dir) // a copy without the lock file
 	}

@@ -12,5 +12,5 @@ func (f *FS) Size() (uint64, error) {
 	if err := unix.Statfs(f.dir, &st); err != nil {
 		return 0, fmt.Errorf("size of the file system of %s: %w", f.dir, err)
 	}
-	return TotalSpace(&st), nil
+	return totalSpace(&st), nil
 }

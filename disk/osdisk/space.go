@@ -7,5 +7,5 @@ import "golang.org/x/sys/unix"
 // FreeSpace returns the bytes that an ordinary user may still write.
 func FreeSpace(st *unix.Statfs_t) uint64 { return st.Bavail * blockBytes(st) }
 
-// TotalSpace returns the capacity, without the blocks that only root may use.
-func TotalSpace(st *unix.Statfs_t) uint64 { return (st.Blocks - st.Bfree + st.Bavail) * blockBytes(st) }
+// totalSpace returns the capacity, without the blocks that only root may use.
+func totalSpace(st *unix.Statfs_t) uint64 { return (st.Blocks - st.Bfree + st.Bavail) * blockBytes(st) }

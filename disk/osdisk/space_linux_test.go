@@ -12,7 +12,7 @@ func TestCountsAreInFragments(t *testing.T) {
 		"no fragment size":               {Bsize: 4096},
 	} {
 		st.Blocks, st.Bfree, st.Bavail = 100, 30, 20
-		if free, size := FreeSpace(&st), TotalSpace(&st); free != 20*4096 || size != 90*4096 {
+		if free, size := FreeSpace(&st), totalSpace(&st); free != 20*4096 || size != 90*4096 {
 			t.Errorf("%s: %d of %d bytes are free", name, free, size)
 		}
 	}

@@ -123,7 +123,7 @@ func (l *Log) start(g disk.Generation, flags uint8) error {
 		return fmt.Errorf("start generation %d.%d: %w", g.Number, g.Part, err)
 	}
 	l.gen, l.durable = g, l.last
-	start := Record{Type: TypeStart, Flags: flags, Sequence: l.last, Group: g.Number, Index: uint64(g.Part)}
+	start := Record{Type: typeStart, Flags: flags, Sequence: l.last, Group: g.Number, Index: uint64(g.Part)}
 	if err := l.frame(&start, l.last, g.ID); err != nil {
 		return fmt.Errorf("write the start of generation %d.%d: %w", g.Number, g.Part, err)
 	}
@@ -156,10 +156,10 @@ func (l *Log) Append(r Record) (seq uint64, err error) {
 	if l.err != nil {
 		return 0, l.err
 	}
-	if r.Type == TypeStart || r.length() > MaxPayload {
+	if r.Type == typeStart || r.length() > maxPayload {
 		return 0, l.poison(fmt.Errorf(
 			"cannot encode a record of type %d and %d bytes: type 0 is reserved, and the maximum size is %d",
-			r.Type, r.length(), MaxPayload))
+			r.Type, r.length(), maxPayload))
 	}
 	r.Sequence = l.last + 1
 	if err := l.frame(&r, l.durable, l.gen.ID); err != nil {

@@ -65,10 +65,10 @@ import (
 // Sizes and numbers of the frame.
 const (
 	HeaderSize = 60
-	// MaxPayload bounds a record; the core's entries are far below it.
-	MaxPayload = 64 << 20
-	// TypeStart is the first frame of a generation; never returned by Open.
-	TypeStart uint8 = 0
+	// maxPayload bounds a record; the core's entries are far below it.
+	maxPayload = 64 << 20
+	// typeStart is the first frame of a generation; never returned by Open.
+	typeStart uint8 = 0
 	// TypeMark is a sync mark: no payload, nothing but a witness of durability.
 	TypeMark uint8 = 6
 
@@ -166,7 +166,7 @@ func decode(buf []byte) (f frame, size int, cause string) {
 		return f, 0, fmt.Sprintf("a frame needs %d bytes, but only %d remain", HeaderSize, len(buf))
 	}
 	n := le.Uint32(buf[4:])
-	if n > MaxPayload || int(n) > len(buf)-HeaderSize {
+	if n > maxPayload || int(n) > len(buf)-HeaderSize {
 		return f, 0, fmt.Sprintf("a frame declares %d bytes of payload, but only %d remain", n, len(buf)-HeaderSize)
 	}
 	size = HeaderSize + int(n)

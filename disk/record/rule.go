@@ -176,10 +176,10 @@ func (s *survey) frame(g Found, f File, data []byte, pos, frames int) (size int,
 	case fr.id != g.ID:
 		return 0, fmt.Sprintf("a frame belongs to generation id %016x, not %016x", fr.id, g.ID), nil
 	}
-	if (frames == 0) != (fr.Type == TypeStart) {
+	if (frames == 0) != (fr.Type == typeStart) {
 		return 0, "", refuse(f.Name, pos, "a generation must have exactly one start frame, at its beginning")
 	}
-	if fr.Type == TypeStart {
+	if fr.Type == typeStart {
 		if fr.Group != g.Number || fr.Index != uint64(g.Part) {
 			return 0, "", refuse(f.Name, pos, "the start frame declares generation %d.%d", fr.Group, fr.Index)
 		}

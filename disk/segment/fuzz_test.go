@@ -121,7 +121,7 @@ func TestBesideWriter(t *testing.T) {
 				}
 				o := start + model.Offset(i*7+r)%(end-start)
 				run, err := s.Read(o, 2000)
-				if errors.Is(err, ErrBelowStart) {
+				if errors.Is(err, errBelowStart) {
 					continue // dropped meanwhile
 				}
 				if err != nil || len(run) == 0 || batch.View(run).Base() > o || batch.View(run).Next() <= o {

@@ -200,7 +200,7 @@ func (m *machine) check(t *rapid.T) {
 	if m.s.Start() != start {
 		t.Fatalf("start is %d, want %d", m.s.Start(), start)
 	}
-	segs := m.s.Segments()
+	segs := m.s.segments()
 	for i := 1; i < len(segs); i++ {
 		if segs[i].Start != segs[i-1].End || !segs[i-1].Rolled {
 			t.Fatalf("segments %+v", segs)
@@ -221,7 +221,7 @@ func (m *machine) read(t *rapid.T) {
 	run, err := m.s.Read(offset, most)
 	switch {
 	case offset < m.s.Start():
-		if !errors.Is(err, ErrBelowStart) {
+		if !errors.Is(err, errBelowStart) {
 			t.Fatalf("read %d below start %d: %v", offset, m.s.Start(), err)
 		}
 		return

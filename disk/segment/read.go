@@ -26,7 +26,7 @@ type view struct {
 
 // Read returns a run of whole, checked batches, laid end to end, beginning with
 // the one that contains offset: about maxBytes, but at least one batch, all of
-// one segment. At or behind End the run is empty. Below Start: ErrBelowStart. A
+// one segment. At or behind End the run is empty. Below Start: errBelowStart. A
 // batch that is not intact: *Damaged, unless intact ones can be returned first.
 func (s *Store) Read(offset model.Offset, maxBytes int) (run []byte, err error) {
 	v, err := s.takeOffset(offset)
@@ -72,7 +72,7 @@ func (s *Store) takeOffset(offset model.Offset) (*view, error) {
 		return v, err
 	}
 	if start := s.Start(); offset < start {
-		return nil, fmt.Errorf("read %s at offset %d: %w, %d", s.dir, offset, ErrBelowStart, start)
+		return nil, fmt.Errorf("read %s at offset %d: %w, %d", s.dir, offset, errBelowStart, start)
 	}
 	return nil, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/disk"
 )
 
-// ErrBusy is wrapped by a repair of a file to which large batches are being written. A later one succeeds.
-var ErrBusy = errors.New("writes are pending; try again")
+// errBusy is wrapped by a repair of a file to which large batches are being written. A later one succeeds.
+var errBusy = errors.New("writes are pending; try again")
 
 // Repair is Restore for exactly one batch.
 func (s *Store) Repair(b []byte) error {
@@ -50,7 +50,7 @@ func (s *Store) Restore(offset model.Offset, run []byte) error {
 		s.mu.Lock()
 		p.full = true // or a steady load would put the repair off until the next roll
 		s.mu.Unlock()
-		return fmt.Errorf("repair segment file %s: %w", s.path(p), ErrBusy)
+		return fmt.Errorf("repair segment file %s: %w", s.path(p), errBusy)
 	}
 	if p, err = s.reopen(p); err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 // openFiles is how many rolled files, with their indexes, a store keeps open.
 const openFiles = 4
 
-// ErrBelowStart is wrapped by reads of offsets that are no longer stored.
-var ErrBelowStart = errors.New("offset is below the first stored one")
+// errBelowStart is wrapped by reads of offsets that are no longer stored.
+var errBelowStart = errors.New("offset is below the first stored one")
 
 var errClosed = errors.New("segment store is closed")
 
@@ -142,20 +142,20 @@ func (s *Store) End() model.Offset {
 	return s.end
 }
 
-// Info describes a segment.
-type Info struct {
+// info describes a segment.
+type info struct {
 	Start, End model.Offset
 	Bytes      int64 // of batches
 	Rolled     bool
 }
 
-// Segments lists the segments in order.
-func (s *Store) Segments() []Info {
+// segments lists the segments in order.
+func (s *Store) segments() []info {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make([]Info, len(s.parts))
+	out := make([]info, len(s.parts))
 	for i, p := range s.parts {
-		out[i] = Info{p.base, p.end, p.bytes, p.rolled || p.frozen}
+		out[i] = info{p.base, p.end, p.bytes, p.rolled || p.frozen}
 	}
 	return out
 }

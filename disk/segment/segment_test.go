@@ -166,7 +166,7 @@ func TestDropResetRemove(t *testing.T) {
 	if s.Start() != 30 || s.End() != 35 {
 		t.Fatalf("[%d, %d)", s.Start(), s.End())
 	}
-	if _, err := s.Read(29, 1); !errors.Is(err, ErrBelowStart) {
+	if _, err := s.Read(29, 1); !errors.Is(err, errBelowStart) {
 		t.Fatalf("read below start: %v", err)
 	}
 	must(t, s.Reset(100))
@@ -408,7 +408,7 @@ func TestFakeFooter(t *testing.T) {
 	must(t, s.Sync())
 	s, err = Open(d.FS(), dir, 0, 2, nil)
 	must(t, err)
-	if got := s.Segments(); len(got) != 1 || got[0].Rolled || got[0].End != 2 {
+	if got := s.segments(); len(got) != 1 || got[0].Rolled || got[0].End != 2 {
 		t.Fatalf("opened as %+v", got)
 	}
 }
@@ -475,7 +475,7 @@ func TestRollAfterFailedAppend(t *testing.T) {
 	must(t, s.Sync())
 	s, err = Open(d.FS(), dir, 0, 1, nil)
 	must(t, err)
-	if s.Rebuilt() != 0 || !s.Segments()[0].Rolled {
+	if s.Rebuilt() != 0 || !s.segments()[0].Rolled {
 		t.Fatal("the footer is not at the file's end")
 	}
 }

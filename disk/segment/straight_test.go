@@ -65,7 +65,7 @@ func TestStraightBesideTheWriter(t *testing.T) {
 		}
 		work.Go(func() {
 			run, err := s.Read(b.Base(), 1)
-			if err != nil && !errors.Is(err, ErrBelowStart) || err == nil && !bytes.Equal(run, b) {
+			if err != nil && !errors.Is(err, errBelowStart) || err == nil && !bytes.Equal(run, b) {
 				t.Errorf("offset %d reads as %d bytes, %v", b.Base(), len(run), err)
 			}
 		})
@@ -133,7 +133,7 @@ func TestAFrozenFileIsNoDamage(t *testing.T) {
 	must(t, s.Append(make1(0, 1, 1, 100)))
 	must(t, s.Append(make1(1, 5, 1, 100))) // another than the one that is there
 	must(t, s.Sync())
-	if segs := s.Segments(); len(segs) != 2 {
+	if segs := s.segments(); len(segs) != 2 {
 		t.Fatalf("segments are %+v", segs)
 	}
 	if s, err = Open(d.FS(), dir, 0, 2, nil); err != nil || s.Rebuilt() != 0 {

@@ -9,7 +9,7 @@ import (
 
 // batchSizer gives messages their batch limits.
 type batchSizer struct {
-	limiter *BatchLimiter // nil without HandleBatchesOf
+	limiter *batchLimiter // nil without HandleBatchesOf
 }
 
 // isOn reports whether one call of the driver's handler can have several messages, also of several partitions.
@@ -20,7 +20,7 @@ func (b *batchSizer) limit(ds []Delivery) (hasLimited bool) {
 	for i := 0; b.isOn() && i < len(ds); i++ {
 		d := &ds[i]
 		d.batchLimit = b.limiter.Limit(d.Partition, d.Offset, d.Attempt)
-		hasLimited = hasLimited || d.batchLimit != BatchlimitNone
+		hasLimited = hasLimited || d.batchLimit != batchlimitNone
 	}
 	return hasLimited
 }
@@ -34,7 +34,7 @@ func (b *batchSizer) end(ds []*Delivery, hasFailed bool) {
 	for _, d := range ds {
 		if hasFailed {
 			failed = append(failed, call.PartitionOffset{Partition: d.Partition, Offset: d.Offset})
-		} else if d.batchLimit != BatchlimitNone {
+		} else if d.batchLimit != batchlimitNone {
 			limited++
 		}
 	}
@@ -47,14 +47,14 @@ func (b *batchSizer) end(ds []*Delivery, hasFailed bool) {
 
 // smallCalls returns the part of a call that a waiting message with a batch limit takes, and 0 for any other.
 func (b *batchSizer) smallCalls(h *holding) float64 {
-	if h.batchLimit == BatchlimitNone || h.startedAt != 0 || h.void {
+	if h.batchLimit == batchlimitNone || h.startedAt != 0 || h.void {
 		return 0
 	}
 	return 1 / float64(h.batchLimit.Size(b.limiter.Floor()))
 }
 
 // keepBusy reports whether the limited messages of a shared subscription alone keep the handlers busy.
-func (b *batchSizer) keepBusy(speed *PrefetchEstimator, held *holdings) bool {
+func (b *batchSizer) keepBusy(speed *prefetchEstimator, held *holdings) bool {
 	if !b.isOn() || speed.Idle() > 0 {
 		return false
 	}
@@ -68,17 +68,17 @@ func (b *batchSizer) keepBusy(speed *PrefetchEstimator, held *holdings) bool {
 // HandleBatchesOf says that the driver's handler takes batches. The driver must obey Delivery.BatchLimit and call
 // EndBatch. With ConsumerConfig.Prefetch, each handler has room for a full batch. Call it before Poll.
 func (c *Consumer) HandleBatchesOf(maxMessages int) {
-	c.batches.limiter = NewBatchLimiter(maxMessages, c.cfg.MaxAttempts)
+	c.batches.limiter = newBatchLimiter(maxMessages, c.cfg.MaxAttempts)
 	if speed := c.prefetch.speed; speed != nil {
-		c.prefetch.speed = NewPrefetchEstimator(speed.Handlers(), maxMessages)
+		c.prefetch.speed = newPrefetchEstimator(speed.Handlers(), maxMessages)
 	}
 }
 
-// SetMaxAttempts follows a change of the subscription's attempt limit.
+// setMaxAttempts follows a change of the subscription's attempt limit.
 func (c *Consumer) SetMaxAttempts(n uint32) {
 	c.cfg.MaxAttempts = n
 	if c.batches.isOn() {
-		c.batches.limiter.SetMaxAttempts(n)
+		c.batches.limiter.setMaxAttempts(n)
 	}
 }
 
@@ -93,5 +93,5 @@ func (c *Consumer) BatchFloor() int {
 	return c.batches.limiter.Floor()
 }
 
-// BatchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
+// batchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
 func (d *Delivery) BatchLimit(floor int) int { return d.batchLimit.Size(floor) }

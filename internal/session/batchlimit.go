@@ -34,21 +34,21 @@ const (
 	maxRanges = 8
 )
 
-// BatchLimit is the size of the largest batch that may contain a message, apart from the floor.
-type BatchLimit uint16
+// batchLimit is the size of the largest batch that may contain a message, apart from the floor.
+type batchLimit uint16
 
 // The limits that are no size.
 const (
-	BatchlimitNone  BatchLimit = 0
-	BatchlimitAlone BatchLimit = math.MaxUint16 // on a last attempt
+	batchlimitNone  batchLimit = 0
+	batchlimitAlone batchLimit = math.MaxUint16 // on a last attempt
 )
 
 // Size returns the limit under a floor, or math.MaxInt for None.
-func (l BatchLimit) Size(floor int) int {
+func (l batchLimit) Size(floor int) int {
 	switch l {
-	case BatchlimitNone:
+	case batchlimitNone:
 		return math.MaxInt
-	case BatchlimitAlone:
+	case batchlimitAlone:
 		return 1
 	}
 	return max(int(l), floor)
@@ -60,8 +60,8 @@ type failedRange struct {
 	limit       int
 }
 
-// BatchLimiter sizes the batches of one consumer. It is not safe for concurrent use.
-type BatchLimiter struct {
+// batchLimiter sizes the batches of one consumer. It is not safe for concurrent use.
+type batchLimiter struct {
 	byAttempt   []int // from the first attempt on; the last one also applies to later attempts
 	maxAttempts uint32
 	failed      map[model.Partition][]failedRange // oldest first
@@ -69,15 +69,15 @@ type BatchLimiter struct {
 	failures    int // calls in a row, up to outageAfter
 }
 
-// NewBatchLimiter returns a limiter for batches of up to maxMessages. maxAttempts is the subscription's, or 0 for no limit.
-func NewBatchLimiter(maxMessages int, maxAttempts uint32) *BatchLimiter {
-	l := &BatchLimiter{byAttempt: []int{maxMessages}, failed: map[model.Partition][]failedRange{}}
-	l.SetMaxAttempts(maxAttempts)
+// newBatchLimiter returns a limiter for batches of up to maxMessages. maxAttempts is the subscription's, or 0 for no limit.
+func newBatchLimiter(maxMessages int, maxAttempts uint32) *batchLimiter {
+	l := &batchLimiter{byAttempt: []int{maxMessages}, failed: map[model.Partition][]failedRange{}}
+	l.setMaxAttempts(maxAttempts)
 	return l
 }
 
-// SetMaxAttempts follows a change of the subscription. A first attempt has the full size even if it is the only one.
-func (l *BatchLimiter) SetMaxAttempts(maxAttempts uint32) {
+// setMaxAttempts follows a change of the subscription. A first attempt has the full size even if it is the only one.
+func (l *batchLimiter) setMaxAttempts(maxAttempts uint32) {
 	l.maxAttempts = maxAttempts
 	steps := maxSteps
 	if maxAttempts != 0 {
@@ -91,9 +91,9 @@ func (l *BatchLimiter) SetMaxAttempts(maxAttempts uint32) {
 }
 
 // Limit returns the limit of a message. Attempts count from 1.
-func (l *BatchLimiter) Limit(p model.Partition, offset model.Offset, attempt uint32) BatchLimit {
+func (l *batchLimiter) Limit(p model.Partition, offset model.Offset, attempt uint32) batchLimit {
 	if isLast := l.maxAttempts != 0 && attempt >= max(l.maxAttempts, 2); isLast {
-		return BatchlimitAlone
+		return batchlimitAlone
 	}
 	limit := l.byAttempt[min(max(int(attempt), 1), len(l.byAttempt))-1]
 	for _, r := range l.failed[p] {
@@ -102,16 +102,16 @@ func (l *BatchLimiter) Limit(p model.Partition, offset model.Offset, attempt uin
 		}
 	}
 	if limit >= l.byAttempt[0] {
-		return BatchlimitNone
+		return batchlimitNone
 	}
-	return BatchLimit(min(limit, int(BatchlimitAlone-1)))
+	return batchLimit(min(limit, int(batchlimitAlone-1)))
 }
 
 // Floor returns the least size of a limited batch.
-func (l *BatchLimiter) Floor() int { return l.floor }
+func (l *batchLimiter) Floor() int { return l.floor }
 
 // Succeeded notes a successful batch, in which so many messages had a limit.
-func (l *BatchLimiter) Succeeded(limited int) {
+func (l *batchLimiter) Succeeded(limited int) {
 	full := l.byAttempt[0]
 	l.floor = min(max(l.floor, 2*limited), full)
 	if l.failures == outageAfter {
@@ -121,7 +121,7 @@ func (l *BatchLimiter) Succeeded(limited int) {
 }
 
 // Failed notes the messages of a batch that the handler's error has failed.
-func (l *BatchLimiter) Failed(messages []call.PartitionOffset) {
+func (l *batchLimiter) Failed(messages []call.PartitionOffset) {
 	l.floor = 0
 	l.failures = min(l.failures+1, outageAfter)
 	covered := map[model.Partition]failedRange{}

@@ -16,8 +16,8 @@ func TestBatchesShrinkWithEachAttempt(t *testing.T) {
 		3:   {500, 22, 1},
 		100: {500, 105, 22, 4, 1, 1},
 	} {
-		l := NewBatchLimiter(500, 4)
-		l.SetMaxAttempts(maxAttempts)
+		l := newBatchLimiter(500, 4)
+		l.setMaxAttempts(maxAttempts)
 		var got []int
 		for i := range want {
 			got = append(got, min(500, l.Limit(0, 0, uint32(i+1)).Size(0)))
@@ -32,7 +32,7 @@ func TestBatchesShrinkWithEachAttempt(t *testing.T) {
 func TestBadMessageOfAPartitionIsFoundInFewCalls(t *testing.T) {
 	const messages, maxAttempts = 400, 5
 	for bad := range model.Offset(messages) {
-		l, cursor, attempt, failures := NewBatchLimiter(500, maxAttempts), model.Offset(0), uint32(1), 0
+		l, cursor, attempt, failures := newBatchLimiter(500, maxAttempts), model.Offset(0), uint32(1), 0
 		for attempt <= maxAttempts {
 			batch, limit := []call.PartitionOffset{{Offset: cursor}}, l.Limit(0, cursor, attempt).Size(l.Floor())
 			for o := cursor + 1; o < messages && len(batch) < min(limit, l.Limit(0, o, 1).Size(l.Floor())); o++ {
@@ -54,7 +54,7 @@ func TestBadMessageOfAPartitionIsFoundInFewCalls(t *testing.T) {
 }
 
 func TestBatchesGrowAgainWithEachSuccess(t *testing.T) {
-	l := NewBatchLimiter(100, 10)
+	l := newBatchLimiter(100, 10)
 	var got []int
 	for range 8 {
 		got = append(got, l.Limit(0, 0, 9).Size(l.Floor()))
@@ -69,7 +69,7 @@ func TestBatchesGrowAgainWithEachSuccess(t *testing.T) {
 }
 
 func TestBatchesAreFullAtOnceAfterAnOutage(t *testing.T) {
-	l := NewBatchLimiter(100, 0)
+	l := newBatchLimiter(100, 0)
 	for offset := range model.Offset(outageAfter) {
 		l.Failed([]call.PartitionOffset{{Offset: offset}})
 	}
@@ -80,7 +80,7 @@ func TestBatchesAreFullAtOnceAfterAnOutage(t *testing.T) {
 }
 
 func TestTheFailureOfAnotherKeyKeepsALimit(t *testing.T) {
-	l := NewBatchLimiter(500, 5)
+	l := newBatchLimiter(500, 5)
 	l.Failed([]call.PartitionOffset{{Offset: 10}, {Offset: 14}, {Offset: 18}, {Offset: 22}})
 	l.Failed([]call.PartitionOffset{{Offset: 101}, {Offset: 105}})
 	if got := l.Limit(0, 14, 1); got != 1 {

@@ -96,7 +96,7 @@ type Delivery struct {
 	Generation model.Generation // of the pull that delivered it
 	Lease      uint64           // mode shared: names this delivery
 	pull       pullTag          // mode ordered
-	batchLimit BatchLimit
+	batchLimit batchLimit
 	started    bool // Start has admitted it
 	running    bool // it is started, and in an order with others
 }

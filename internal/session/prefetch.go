@@ -15,7 +15,7 @@ type prefetcher struct {
 	cfg    *ConsumerConfig
 	buffer *buffer
 
-	speed      *PrefetchEstimator // nil without ConsumerConfig.Prefetch
+	speed      *prefetchEstimator // nil without ConsumerConfig.Prefetch
 	blocked    int                // the waiting messages that do not count, as of the last Poll
 	hasFewRuns bool               // likewise; fewer partitions or keys have such messages than there are handlers
 	isFull     bool               // likewise; see batchSizer.keepBusy
@@ -26,7 +26,7 @@ type prefetcher struct {
 func newPrefetcher(cfg *ConsumerConfig, b *buffer) prefetcher {
 	p := prefetcher{cfg: cfg, buffer: b}
 	if cfg.Prefetch && cfg.Handover {
-		p.speed = NewPrefetchEstimator(cfg.Concurrency, 1)
+		p.speed = newPrefetchEstimator(cfg.Concurrency, 1)
 	}
 	return p
 }
@@ -36,7 +36,7 @@ func (p *prefetcher) room() int {
 	if p.speed == nil {
 		return math.MaxInt32
 	}
-	return p.speed.Capacity() - p.startable()
+	return p.speed.capacity() - p.startable()
 }
 
 // startable counts the waiting messages that take up the handlers' capacity.
@@ -49,7 +49,7 @@ func (p *prefetcher) readyAt() model.Mono {
 	}
 	isFull := p.isFull && p.speed.Idle() == 0
 	needsOtherKeys := p.hasFewRuns && p.room() > 0
-	if !isFull && (needsOtherKeys || p.speed.NeedsPull(p.startable())) {
+	if !isFull && (needsOtherKeys || p.speed.needsPull(p.startable())) {
 		return p.pullAt
 	}
 	return p.speed.NextDue()
@@ -78,7 +78,7 @@ func (p *prefetcher) recount(now model.Mono, runs iter.Seq[orderedRun]) {
 // SetHandlers replaces ConsumerConfig.Concurrency as the number of handlers to prefetch for. Call it before Poll.
 func (c *Consumer) SetHandlers(n int) {
 	if speed := c.prefetch.speed; speed != nil {
-		c.prefetch.speed = NewPrefetchEstimator(n, speed.Batch())
+		c.prefetch.speed = newPrefetchEstimator(n, speed.Batch())
 	}
 }
 

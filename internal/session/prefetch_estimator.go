@@ -44,8 +44,8 @@ type sample struct {
 	busy            time.Duration
 }
 
-// PrefetchEstimator measures a consumer's handlers.
-type PrefetchEstimator struct {
+// prefetchEstimator measures a consumer's handlers.
+type prefetchEstimator struct {
 	handlers int
 	batch    int          // the most messages of a call
 	running  []model.Mono // when the calls in progress began, ascending
@@ -63,19 +63,19 @@ type PrefetchEstimator struct {
 	nextDue     model.Mono // when another call becomes due, or model.Never
 }
 
-// NewPrefetchEstimator returns an estimator for a number of concurrent handlers that take up to batch messages at a time.
-func NewPrefetchEstimator(handlers, batch int) *PrefetchEstimator {
-	return &PrefetchEstimator{handlers: max(handlers, 1), batch: min(max(batch, 1), maxMessages), nextDue: model.Never}
+// newPrefetchEstimator returns an estimator for a number of concurrent handlers that take up to batch messages at a time.
+func newPrefetchEstimator(handlers, batch int) *prefetchEstimator {
+	return &prefetchEstimator{handlers: max(handlers, 1), batch: min(max(batch, 1), maxMessages), nextDue: model.Never}
 }
 
 // Handlers returns the number of concurrent handlers.
-func (e *PrefetchEstimator) Handlers() int { return e.handlers }
+func (e *prefetchEstimator) Handlers() int { return e.handlers }
 
 // Batch returns the most messages of one call.
-func (e *PrefetchEstimator) Batch() int { return e.batch }
+func (e *prefetchEstimator) Batch() int { return e.batch }
 
 // Begin notes the start of a call.
-func (e *PrefetchEstimator) Begin(now model.Mono) {
+func (e *prefetchEstimator) Begin(now model.Mono) {
 	i := len(e.running)
 	for i > 0 && e.running[i-1] > now {
 		i--
@@ -85,7 +85,7 @@ func (e *PrefetchEstimator) Begin(now model.Mono) {
 }
 
 // End notes the end of a call, whether it has succeeded or not.
-func (e *PrefetchEstimator) End(now, began model.Mono, messages int) {
+func (e *prefetchEstimator) End(now, began model.Mono, messages int) {
 	i, isRunning := slices.BinarySearch(e.running, began)
 	if !isRunning {
 		return
@@ -96,7 +96,7 @@ func (e *PrefetchEstimator) End(now, began model.Mono, messages int) {
 }
 
 // Continue is End of a call with one message, and Begin of the same handler's next call.
-func (e *PrefetchEstimator) Continue(now, began model.Mono) {
+func (e *prefetchEstimator) Continue(now, began model.Mono) {
 	if isOnly := len(e.running) == 1; !isOnly {
 		e.End(now, began, 1)
 		e.Begin(now)
@@ -108,7 +108,7 @@ func (e *PrefetchEstimator) Continue(now, began model.Mono) {
 }
 
 // Fail notes that a message has failed.
-func (e *PrefetchEstimator) Fail(now model.Mono) {
+func (e *prefetchEstimator) Fail(now model.Mono) {
 	e.current.failed++
 	if len(e.failedAt) == maxRecentFailures {
 		e.failedAt = e.failedAt[1:]
@@ -116,7 +116,7 @@ func (e *PrefetchEstimator) Fail(now model.Mono) {
 	e.failedAt = append(e.failedAt, now)
 }
 
-func (e *PrefetchEstimator) record(took time.Duration, messages int) {
+func (e *prefetchEstimator) record(took time.Duration, messages int) {
 	e.current.calls++
 	e.current.messages += messages
 	e.current.busy += took
@@ -126,14 +126,14 @@ func (e *PrefetchEstimator) record(took time.Duration, messages int) {
 	}
 }
 
-func (e *PrefetchEstimator) refreshIfStale(now model.Mono) {
+func (e *prefetchEstimator) refreshIfStale(now model.Mono) {
 	if !e.isQuick || now.Sub(e.refreshedAt) >= refreshInterval {
 		e.Refresh(now)
 	}
 }
 
 // Refresh brings the estimate up to date.
-func (e *PrefetchEstimator) Refresh(now model.Mono) {
+func (e *prefetchEstimator) Refresh(now model.Mono) {
 	e.refreshedAt = now
 	calls := e.previous.calls + e.current.calls
 	busy := max(e.previous.busy+e.current.busy, 1)
@@ -161,16 +161,16 @@ func (e *PrefetchEstimator) Refresh(now model.Mono) {
 }
 
 // Idle returns the number of handlers without a call.
-func (e *PrefetchEstimator) Idle() int { return max(0, e.handlers-len(e.running)) }
+func (e *prefetchEstimator) Idle() int { return max(0, e.handlers-len(e.running)) }
 
-// IsStalled reports whether no handler is expected to take a message within Target.
-func (e *PrefetchEstimator) IsStalled() bool { return e.Idle() == 0 && e.due == 0 }
+// isStalled reports whether no handler is expected to take a message within Target.
+func (e *prefetchEstimator) isStalled() bool { return e.Idle() == 0 && e.due == 0 }
 
 // NextDue returns when Capacity next grows by the passing of time, or model.Never.
-func (e *PrefetchEstimator) NextDue() model.Mono { return e.nextDue }
+func (e *prefetchEstimator) NextDue() model.Mono { return e.nextDue }
 
-// Capacity returns how many messages may wait for the handlers.
-func (e *PrefetchEstimator) Capacity() int {
+// capacity returns how many messages may wait for the handlers.
+func (e *prefetchEstimator) capacity() int {
 	forIdle := float64(e.batch) + e.perHandler
 	forDue := e.perHandler
 	if e.batch > 1 {
@@ -180,7 +180,7 @@ func (e *PrefetchEstimator) Capacity() int {
 }
 
 // Share returns how many messages one handler may have, running and waiting.
-func (e *PrefetchEstimator) Share() int {
+func (e *prefetchEstimator) Share() int {
 	if e.batch > 1 {
 		return int(min(float64(e.batch)+max(e.perHandler, float64(e.batch)), maxMessages))
 	}
@@ -188,7 +188,7 @@ func (e *PrefetchEstimator) Share() int {
 }
 
 // Calls returns how many calls the handlers are expected to begin within Target, and at least one for each.
-func (e *PrefetchEstimator) Calls() int {
+func (e *prefetchEstimator) Calls() int {
 	if isMeasured := e.previous.calls+e.current.calls > 0; !isMeasured {
 		return e.handlers
 	}
@@ -196,12 +196,12 @@ func (e *PrefetchEstimator) Calls() int {
 	return max(e.handlers, int(min(expected, maxMessages)))
 }
 
-// NeedsPull reports whether a consumer with that many waiting messages should ask for more. It lets half of its
+// needsPull reports whether a consumer with that many waiting messages should ask for more. It lets half of its
 // prefetch run down first, because a response carries whole batches however few of their messages it delivers.
-func (e *PrefetchEstimator) NeedsPull(waiting int) bool {
+func (e *prefetchEstimator) needsPull(waiting int) bool {
 	lowMark := e.Idle() * e.batch
 	if e.batch > 1 {
 		lowMark += e.due * e.batch
 	}
-	return waiting < lowMark || (waiting < e.Capacity() && waiting <= e.Capacity()/2)
+	return waiting < lowMark || (waiting < e.capacity() && waiting <= e.capacity()/2)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // run makes calls one after the other, and returns when the last has ended.
-func run(e *PrefetchEstimator, now model.Mono, calls int, each time.Duration) model.Mono {
+func run(e *prefetchEstimator, now model.Mono, calls int, each time.Duration) model.Mono {
 	for range calls {
 		e.Begin(now)
 		e.End(now.Add(each), now, e.Batch())
@@ -18,16 +18,16 @@ func run(e *PrefetchEstimator, now model.Mono, calls int, each time.Duration) mo
 	return now
 }
 
-func wantCapacity(t *testing.T, e *PrefetchEstimator, want int) {
+func wantCapacity(t *testing.T, e *prefetchEstimator, want int) {
 	t.Helper()
-	if got := e.Capacity(); got != want {
+	if got := e.capacity(); got != want {
 		t.Fatalf("capacity %d; want %d", got, want)
 	}
 }
 
 func TestCapacityIsTwoSecondsOfWork(t *testing.T) {
 	for job, want := range map[time.Duration]int{10 * time.Millisecond: 201, time.Second: 3, 45 * time.Second: 1} {
-		e := NewPrefetchEstimator(1, 1)
+		e := newPrefetchEstimator(1, 1)
 		wantCapacity(t, e, 1)
 		now := run(e, 1, 100, job)
 		wantCapacity(t, e, want)
@@ -37,7 +37,7 @@ func TestCapacityIsTwoSecondsOfWork(t *testing.T) {
 }
 
 // fail is run for calls that fail.
-func fail(e *PrefetchEstimator, now model.Mono, calls int, each time.Duration) model.Mono {
+func fail(e *prefetchEstimator, now model.Mono, calls int, each time.Duration) model.Mono {
 	for range calls {
 		now = run(e, now, 1, each)
 		e.Fail(now)
@@ -48,7 +48,7 @@ func fail(e *PrefetchEstimator, now model.Mono, calls int, each time.Duration) m
 
 func TestInstantFailuresAddCapacityForASecond(t *testing.T) {
 	for failures, want := range map[int]int{1: 2, 10: 11, 1000: 1 + maxRecentFailures} {
-		e := NewPrefetchEstimator(1, 1)
+		e := newPrefetchEstimator(1, 1)
 		now := fail(e, 1, failures, time.Microsecond)
 		wantCapacity(t, e, want)
 		now = now.Add(time.Second)
@@ -60,18 +60,18 @@ func TestInstantFailuresAddCapacityForASecond(t *testing.T) {
 }
 
 func TestSlowFailuresAddNoMoreCapacityThanSuccesses(t *testing.T) {
-	e := NewPrefetchEstimator(1, 1)
+	e := newPrefetchEstimator(1, 1)
 	fail(e, 1, 1, 45*time.Second)
 	wantCapacity(t, e, 1)
 }
 
 func TestCapacityFollowsASlowdown(t *testing.T) {
-	e := NewPrefetchEstimator(1, 1)
+	e := newPrefetchEstimator(1, 1)
 	now := run(e, 1, 1000, time.Millisecond)
 	e.Begin(now)
 	e.Refresh(now.Add(PrefetchTarget + time.Second))
 	wantCapacity(t, e, 0)
-	if !e.IsStalled() || e.NeedsPull(0) {
+	if !e.isStalled() || e.needsPull(0) {
 		t.Fatal("a handler that hangs is expected back")
 	}
 	e.End(now.Add(time.Minute), now, 1)
@@ -80,7 +80,7 @@ func TestCapacityFollowsASlowdown(t *testing.T) {
 }
 
 func TestNextBatchIsFetchedShortlyBeforeItIsNeeded(t *testing.T) {
-	e := NewPrefetchEstimator(1, 500)
+	e := newPrefetchEstimator(1, 500)
 	wantCapacity(t, e, 500)
 	now := run(e, 1, 2, time.Minute)
 	e.Begin(now)
@@ -93,9 +93,9 @@ func TestNextBatchIsFetchedShortlyBeforeItIsNeeded(t *testing.T) {
 }
 
 func TestPullsWaitUntilHalfOfThePrefetchIsUsed(t *testing.T) {
-	e := NewPrefetchEstimator(1, 1)
+	e := newPrefetchEstimator(1, 1)
 	e.Begin(run(e, 1, 100, 10*time.Millisecond))
-	if e.NeedsPull(101) || !e.NeedsPull(100) {
-		t.Fatalf("the low mark of %d messages is not 100", e.Capacity())
+	if e.needsPull(101) || !e.needsPull(100) {
+		t.Fatalf("the low mark of %d messages is not 100", e.capacity())
 	}
 }

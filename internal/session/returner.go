@@ -30,7 +30,7 @@ func (c *Consumer) returnReady() model.Mono {
 	return c.returner.readyAt(c.prefetch.speed)
 }
 
-func (r *returner) readyAt(speed *PrefetchEstimator) model.Mono {
+func (r *returner) readyAt(speed *prefetchEstimator) model.Mono {
 	if !r.isAllowed || !r.cfg.Shared || r.buffer.waiting() <= 0 {
 		return model.Never
 	}
@@ -45,10 +45,10 @@ func (r *returner) readyAt(speed *PrefetchEstimator) model.Mono {
 
 // collect forgets the messages that have waited too long, or would, and returns their nacks. besideIdle says that
 // it did so although a handler is idle.
-func (r *returner) collect(now model.Mono, speed *PrefetchEstimator) (nacks []named, besideIdle bool) {
+func (r *returner) collect(now model.Mono, speed *prefetchEstimator) (nacks []named, besideIdle bool) {
 	r.at = now.Add(returnInterval)
 	maxWait := MaxWait
-	if speed.IsStalled() {
+	if speed.isStalled() {
 		maxWait = 0
 	}
 	// The later messages of a returned key must follow it. A key that is running moves when its handler has ended.
@@ -62,7 +62,7 @@ func (r *returner) collect(now model.Mono, speed *PrefetchEstimator) (nacks []na
 		}
 		hasIdleHandler := speed.Idle() > 0 && r.handlers.of(at.partition).countRunning() == 0
 		callsLeft -= r.batches.smallCalls(h)
-		isSurplus := callsLeft < 0 && h.batchLimit != BatchlimitNone
+		isSurplus := callsLeft < 0 && h.batchLimit != batchlimitNone
 		isLate := now.Sub(h.arrivedAt) >= maxWait || isSurplus || isBlocked[at.partition]
 		if hasIdleHandler || (!isReturned[key] && !isLate) {
 			continue
@@ -82,7 +82,7 @@ func (r *returner) collect(now model.Mono, speed *PrefetchEstimator) (nacks []na
 }
 
 // partitionsInLongBatches returns the key-ordered partitions whose batch keeps idle handlers from their other keys.
-func (r *returner) partitionsInLongBatches(now model.Mono, speed *PrefetchEstimator) map[model.Partition]bool {
+func (r *returner) partitionsInLongBatches(now model.Mono, speed *prefetchEstimator) map[model.Partition]bool {
 	if !r.batches.isOn() || !r.cfg.KeyOrdered || speed.Idle() == 0 {
 		return nil
 	}

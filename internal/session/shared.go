@@ -39,7 +39,7 @@ type holding struct {
 	// void: an earlier one of its key is being given back. It counts no more, but its
 	// lease is extended until that is done, or its end would count an attempt.
 	void       bool
-	batchLimit BatchLimit // as in its Delivery
+	batchLimit batchLimit // as in its Delivery
 	// The lease began after pulledAt. response is puller.responses once it has arrived.
 	pulledAt model.Mono
 	response uint64

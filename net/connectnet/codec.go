@@ -11,7 +11,7 @@ import (
 )
 
 // maxFields is more than the number of packets that a sender's queue can hold.
-const maxFields = 2 * QueueBytes / packetOverhead
+const maxFields = 2 * queueBytes / packetOverhead
 
 // boundedCodec refuses a stream message with more packets than a peer would send. An
 // empty packet takes 2 bytes on the wire and 24 in memory.

@@ -34,7 +34,7 @@ func controlOvertakes(t *testing.T, w *world) {
 	a.net.Send("n2", [][]byte{[]byte("stall")})
 	<-stalled
 	downs := len(a.downs)
-	for bulk := make([]byte, FrameBytes); a.net.Dropped() == 0; {
+	for bulk := make([]byte, frameBytes); a.net.Dropped() == 0; {
 		a.net.Send("n2", [][]byte{bulk})
 	}
 	for _, now := range []bool{false, true} {

@@ -236,8 +236,8 @@ func (r receiver) readFrames(conn net.Conn, from model.NodeID) error {
 			}
 			continue
 		}
-		if size > ReadMaxBytes {
-			return fmt.Errorf("a frame has %d bytes; at most %d are allowed", size, ReadMaxBytes)
+		if size > readMaxBytes {
+			return fmt.Errorf("a frame has %d bytes; at most %d are allowed", size, readMaxBytes)
 		}
 		packet := dirtmake.Bytes(int(size), int(size)) // not cleared, because the read fills it
 		if err := in.read(packet); err != nil {

@@ -19,7 +19,7 @@ func TestLargePacketsLeaveRoomForHeartbeats(t *testing.T) {
 		if got := p.net.Dropped(); got != uint64(5-queued) {
 			t.Errorf("counted %d dropped packets, want %d", got, 5-queued)
 		}
-		if p.push([][]byte{{1}}); queued < 2 || len(p.queue) != queued+1 || p.bytes > QueueBytes {
+		if p.push([][]byte{{1}}); queued < 2 || len(p.queue) != queued+1 || p.bytes > queueBytes {
 			t.Errorf("queued %d packets of %d bytes and %d heartbeats", queued, size, len(p.queue)-queued)
 		}
 	}

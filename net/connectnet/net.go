@@ -4,7 +4,7 @@
 //
 // It owns one long-lived connection per direction, and two more for control
 // packets and heartbeats (see control.go): the sender dials. Each connection
-// has a bounded send queue; what waits there goes out together, up to FrameBytes
+// has a bounded send queue; what waits there goes out together, up to frameBytes
 // at a time, a larger packet by itself. A full queue drops the
 // packet, and so does a peer that cannot be reached: whoever sends must be able
 // to lose packets. Queue bounds are in bytes, times are on the host's clock.
@@ -44,12 +44,12 @@ import (
 
 // Bounds of the transport.
 const (
-	// FrameBytes is how much a frame gathers, and the HTTP/2 frame size.
-	FrameBytes = 1 << 20
-	// QueueBytes is what may wait for one peer, but for one packet that is longer than half of it.
-	QueueBytes = 32 << 20
-	// ReadMaxBytes is the largest frame taken: one packet of a full raft message and its envelope.
-	ReadMaxBytes = 64 << 20
+	// frameBytes is how much a frame gathers, and the HTTP/2 frame size.
+	frameBytes = 1 << 20
+	// queueBytes is what may wait for one peer, but for one packet that is longer than half of it.
+	queueBytes = 32 << 20
+	// readMaxBytes is the largest frame taken: one packet of a full raft message and its envelope.
+	readMaxBytes = 64 << 20
 
 	// largePacketBytes is more than the core sends at once, unless a single batch or snapshot is large.
 	largePacketBytes = 5 << 20
@@ -64,7 +64,7 @@ const (
 // HTTP2 is the protocol tuning of both ends of a peer stream.
 func HTTP2() *http.HTTP2Config {
 	return &http.HTTP2Config{
-		MaxReadFrameSize:              FrameBytes,
+		MaxReadFrameSize:              frameBytes,
 		MaxReceiveBufferPerConnection: 4<<20 - 1,
 		MaxReceiveBufferPerStream:     4<<20 - 1,
 		SendPingTimeout:               pingAfter,
@@ -187,7 +187,7 @@ func (n *Net) mountStream(mux *http.ServeMux) {
 	tapedeckv1connect.RegisterPeerServiceHandler(server, receiver{n})
 	connecthttp.Mount(largeReads{nodesOnly{CutReads(n.ctx, mux), n}}, server,
 		connecthttp.WithCodecs(boundedCodec{connectproto.NewBinaryCodec()}),
-		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(ReadMaxBytes))
+		connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(readMaxBytes))
 }
 
 // Send queues a packet. It never blocks; nobody may change the packet from now on.
@@ -270,14 +270,14 @@ func (p *peer) dial(cut context.CancelFunc) *connect.Client {
 	defer p.mu.Unlock()
 	p.cut = cut
 	return connect.NewClient(connecthttp.NewTransport(p.client, "http://"+p.address,
-		connecthttp.WithCompressors(), connecthttp.WithSendMaxBytes(ReadMaxBytes)))
+		connecthttp.WithCompressors(), connecthttp.WithSendMaxBytes(readMaxBytes)))
 }
 
 func (p *peer) push(packet [][]byte) {
 	p.mu.Lock()
 	size := length(packet) + packetOverhead
 	// A few large batches fill the queue of a healthy peer. Down would start elections.
-	if size > largePacketBytes && size < QueueBytes/2 && p.bytes+size > QueueBytes-FrameBytes {
+	if size > largePacketBytes && size < queueBytes/2 && p.bytes+size > queueBytes-frameBytes {
 		p.net.dropped.Add(1)
 		p.mu.Unlock()
 		p.net.cfg.Log.Debug("a large packet does not fit into the send queue", "peer", p.id, "bytes", size)
@@ -286,13 +286,13 @@ func (p *peer) push(packet [][]byte) {
 	// A packet may be longer than the queue, and nothing else replaces it. It needs half
 	// of the queue free, not all: where others wait all the time it would never go.
 	// One that the peer does not take would end the connection, for everybody.
-	if p.bytes+min(size, QueueBytes/2) > QueueBytes || length(packet) > ReadMaxBytes {
+	if p.bytes+min(size, queueBytes/2) > queueBytes || length(packet) > readMaxBytes {
 		p.net.dropped.Add(1)
 		first := !p.dropping
 		p.dropping = true
 		p.mu.Unlock()
 		if first {
-			p.net.cfg.Log.Warn("send queue is full: packets are dropped", "peer", p.id, "bytes", QueueBytes)
+			p.net.cfg.Log.Warn("send queue is full: packets are dropped", "peer", p.id, "bytes", queueBytes)
 		}
 		if first && p.sharesQueue() {
 			p.net.cfg.Down(p.id)
@@ -321,7 +321,7 @@ func (p *peer) take() (rest []byte, packets [][][]byte) {
 	n, size := 0, 0
 	for n < len(p.queue) {
 		next := length(p.queue[n])
-		if n > 0 && size+next > FrameBytes {
+		if n > 0 && size+next > frameBytes {
 			break
 		}
 		size += next

@@ -124,7 +124,7 @@ func packetsArrive(t *testing.T, w *world) {
 	a, b, _ := w.pair(t)
 	sendUntil(t, a, b, "n2", "up")
 	sendUntil(t, b, a, "n1", "up")
-	big := bytes.Repeat([]byte("x"), 3*FrameBytes)
+	big := bytes.Repeat([]byte("x"), 3*frameBytes)
 	const count = 500
 	for i := range count {
 		a.net.Send("n2", [][]byte{[]byte("#"), fmt.Append(nil, i)})
@@ -340,10 +340,10 @@ func TestAFullQueueDropsAndSaysSoOnce(t *testing.T) {
 	p := &peer{id: "n2", wake: make(chan struct{}, 1), net: &Net{cfg: Config{
 		Log: slog.New(slog.DiscardHandler), Down: func(model.NodeID) { downs++ }}}}
 	packet := make([]byte, 1<<20)
-	for range QueueBytes/len(packet) + 5 {
+	for range queueBytes/len(packet) + 5 {
 		p.push([][]byte{packet})
 	}
-	if p.bytes > QueueBytes || len(p.queue) != QueueBytes/len(packet)-1 {
+	if p.bytes > queueBytes || len(p.queue) != queueBytes/len(packet)-1 {
 		t.Fatalf("%d packets of %d bytes in all are queued", len(p.queue), p.bytes)
 	}
 	if downs != 1 {
@@ -363,7 +363,7 @@ func TestThePacketLongestTakenIsSentBesideOthers(t *testing.T) {
 	p := &peer{id: "n2", wake: make(chan struct{}, 1), net: &Net{cfg: Config{
 		Log: slog.New(slog.DiscardHandler), Down: func(model.NodeID) { t.Error("a packet was dropped") }}}}
 	p.push([][]byte{make([]byte, 1<<20)})
-	p.push([][]byte{make([]byte, ReadMaxBytes)})
+	p.push([][]byte{make([]byte, readMaxBytes)})
 	if len(p.queue) != 2 {
 		t.Fatalf("%d packets are queued", len(p.queue))
 	}
@@ -382,7 +382,7 @@ func TestWhatWasSentIsLetGo(t *testing.T) {
 	} {
 		p := &peer{id: "n2", wake: make(chan struct{}, 1), net: &Net{}}
 		sent := func() weak.Pointer[byte] {
-			packet := make([]byte, FrameBytes)
+			packet := make([]byte, frameBytes)
 			p.push([][]byte{packet})
 			return weak.Make(&packet[0])
 		}()

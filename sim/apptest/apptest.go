@@ -60,7 +60,7 @@ type Cluster struct {
 	history  *recorder
 	log      eventLog
 	admin    *client.Client // no fault targets its host
-	store    *MemoryStore   // nil without Options.ObjectStore
+	store    *memoryStore   // nil without Options.ObjectStore
 	security security
 	// advertised maps the nodes' addresses to the real ones that clients are told. It is nil in virtual time.
 	advertised map[string]string
@@ -108,7 +108,7 @@ func (c *Cluster) run(test func()) {
 	c.producers = map[string]*client.Producer{}
 	c.respond(appreplay.Report{Started: true})
 	if c.options.ObjectStore {
-		c.store = NewMemoryStore(c.random(streamStore))
+		c.store = newMemoryStore(c.random(streamStore))
 	}
 	c.checkPlan()
 	c.allowsNoFaults = c.fixed && len(c.plan.Faults) == 0

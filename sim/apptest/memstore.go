@@ -19,16 +19,16 @@ const (
 	lateWrite = time.Second
 )
 
-// MemoryStore is an objectstore.Store that all nodes share.
-type MemoryStore struct {
+// memoryStore is an objectstore.Store that all nodes share.
+type memoryStore struct {
 	mu      sync.Mutex
 	store   *simstore.Store
 	failing bool
 }
 
-// NewMemoryStore returns an empty store. random decides which requests fail.
-func NewMemoryStore(random *rand.Rand) *MemoryStore {
-	s := &MemoryStore{store: simstore.New()}
+// newMemoryStore returns an empty store. random decides which requests fail.
+func newMemoryStore(random *rand.Rand) *memoryStore {
+	s := &memoryStore{store: simstore.New()}
 	s.store.Inject = func(f simstore.Fault) bool {
 		transient := f == simstore.Failure || f == simstore.LostResponse || f == simstore.LatePut || f == simstore.LateDelete
 		return s.failing && transient && random.IntN(2) == 0
@@ -43,45 +43,45 @@ func NewMemoryStore(random *rand.Rand) *MemoryStore {
 }
 
 // Fail starts or ends a period in which many requests fail. A failed write may still take effect.
-func (s *MemoryStore) Fail(failing bool) {
+func (s *memoryStore) Fail(failing bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failing = failing
 }
 
 // request waits for the latency and returns the locked mutex.
-func (s *MemoryStore) request() *sync.Mutex {
+func (s *memoryStore) request() *sync.Mutex {
 	time.Sleep(latency)
 	s.mu.Lock()
 	return &s.mu
 }
 
 // Put implements objectstore.Store.
-func (s *MemoryStore) Put(key string, body io.ReadSeeker, size int64) error {
+func (s *memoryStore) Put(key string, body io.ReadSeeker, size int64) error {
 	defer s.request().Unlock()
 	return s.store.Put(key, body, size)
 }
 
 // Get implements objectstore.Store.
-func (s *MemoryStore) Get(key string, offset int64, buf []byte) (int, error) {
+func (s *memoryStore) Get(key string, offset int64, buf []byte) (int, error) {
 	defer s.request().Unlock()
 	return s.store.Get(key, offset, buf)
 }
 
 // List implements objectstore.Store.
-func (s *MemoryStore) List(prefix, after string, limit int) ([]objectstore.Info, error) {
+func (s *memoryStore) List(prefix, after string, limit int) ([]objectstore.Info, error) {
 	defer s.request().Unlock()
 	return s.store.List(prefix, after, limit)
 }
 
 // Delete implements objectstore.Store.
-func (s *MemoryStore) Delete(key string) error {
+func (s *memoryStore) Delete(key string) error {
 	defer s.request().Unlock()
 	return s.store.Delete(key)
 }
 
 // Close does nothing, because the store outlives each node.
-func (s *MemoryStore) Close() error { return nil }
+func (s *memoryStore) Close() error { return nil }
 
 // String implements objectstore.Store.
-func (s *MemoryStore) String() string { return s.store.String() }
+func (s *memoryStore) String() string { return s.store.String() }

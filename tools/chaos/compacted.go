@@ -40,9 +40,9 @@ type compactedRun struct {
 	latest  []uint32 // by key: 1 + the number of its last update; 0: none, or a deletion
 }
 
-// RunCompacted publishes updates of keys under faults and checks the state, also after a restore. If keys is 0,
+// runCompacted publishes updates of keys under faults and checks the state, also after a restore. If keys is 0,
 // every update has its own key, and it measures one compaction instead.
-func RunCompacted(ctx context.Context, s *harness.Stage, nodes, updates, keys int) (err error) {
+func runCompacted(ctx context.Context, s *harness.Stage, nodes, updates, keys int) (err error) {
 	if updates < 100 || keys < 0 {
 		return errors.New("-messages must be at least 100, and -keys must not be negative")
 	}

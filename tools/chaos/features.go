@@ -28,8 +28,8 @@ const (
 	featuresPatience = 5 * time.Minute
 )
 
-// FeatureLoads are the loads of one cluster.
-type FeatureLoads struct {
+// featureLoads are the loads of one cluster.
+type featureLoads struct {
 	stage        *harness.Stage
 	cluster      *harness.Cluster
 	client       *client.Client
@@ -113,8 +113,8 @@ func retry(ctx context.Context, request func() error) error {
 	}
 }
 
-// ConfigureFeatures turns the features on in a cluster that has not started.
-func ConfigureFeatures(s *harness.Stage, c *harness.Cluster) (*FeatureLoads, error) {
+// configureFeatures turns the features on in a cluster that has not started.
+func configureFeatures(s *harness.Stage, c *harness.Cluster) (*featureLoads, error) {
 	if _, err := exec.LookPath("kcat"); err != nil {
 		return nil, fmt.Errorf("the Kafka load needs kcat: %w", err)
 	}
@@ -126,11 +126,11 @@ func ConfigureFeatures(s *harness.Stage, c *harness.Cluster) (*FeatureLoads, err
 	for i, n := range c.Nodes {
 		n.Flags = append(n.Flags, "--kafka-listen", brokers[i])
 	}
-	return &FeatureLoads{stage: s, cluster: c, kafkaBrokers: brokers}, nil
+	return &featureLoads{stage: s, cluster: c, kafkaBrokers: brokers}, nil
 }
 
 // Start creates the topics and begins the loads.
-func (l *FeatureLoads) Start(ctx context.Context) (err error) {
+func (l *featureLoads) Start(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.stage.Defer(cancel)
 	cfg := l.cluster.Security.LoadConfig(l.cluster.Addresses()...)
@@ -160,7 +160,7 @@ func (l *FeatureLoads) Start(ctx context.Context) (err error) {
 }
 
 // Finish ends the loads and checks them.
-func (l *FeatureLoads) Finish(ctx context.Context) (err error) {
+func (l *featureLoads) Finish(ctx context.Context) (err error) {
 	l.stopSending()
 	l.senders.Wait()
 	for _, f := range l.flows {

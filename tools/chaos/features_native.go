@@ -28,14 +28,14 @@ func message(n int) *client.Message {
 	return &client.Message{Key: []byte(strconv.Itoa(n % compactedKeys)), Payload: []byte(strconv.Itoa(n))}
 }
 
-func (l *FeatureLoads) createTopic(ctx context.Context, name string, cleanup *tapedeckv1.Cleanup) error {
+func (l *featureLoads) createTopic(ctx context.Context, name string, cleanup *tapedeckv1.Cleanup) error {
 	_, err := l.client.CreateTopic(ctx,
 		&tapedeckv1.CreateTopicRequest{Name: name, Partitions: featuresPartitions, Cleanup: cleanup})
 	return err
 }
 
 // producer creates a topic and a producer that outlasts the faults.
-func (l *FeatureLoads) producer(ctx context.Context, topic string, cleanup *tapedeckv1.Cleanup) (*client.Producer, error) {
+func (l *featureLoads) producer(ctx context.Context, topic string, cleanup *tapedeckv1.Cleanup) (*client.Producer, error) {
 	if err := l.createTopic(ctx, topic, cleanup); err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (l *FeatureLoads) producer(ctx context.Context, topic string, cleanup *tape
 }
 
 // startCompacted updates and deletes keys. After each batch, a new reader must get the model's state.
-func (l *FeatureLoads) startCompacted(ctx context.Context, f *flow) error {
+func (l *featureLoads) startCompacted(ctx context.Context, f *flow) error {
 	p, err := l.producer(ctx, f.name, &tapedeckv1.Cleanup{Policy: tapedeckv1.CleanupPolicy_CLEANUP_POLICY_COMPACT,
 		TombstoneRetention: durationpb.New(time.Minute), MaxCompactionLag: durationpb.New(2 * time.Second)})
 	want := map[string]string{}
@@ -89,7 +89,7 @@ func (l *FeatureLoads) startCompacted(ctx context.Context, f *flow) error {
 }
 
 // readState applies a topic's messages in order.
-func (l *FeatureLoads) readState(ctx context.Context, topic string) (map[string]string, error) {
+func (l *featureLoads) readState(ctx context.Context, topic string) (map[string]string, error) {
 	state := map[string]string{}
 	for p := range uint32(featuresPartitions) {
 		for next, end := uint64(0), uint64(1); next < end; {
@@ -109,7 +109,7 @@ func (l *FeatureLoads) readState(ctx context.Context, topic string) (map[string]
 }
 
 // startScheduled requires that each message is appended once, and is not delivered early.
-func (l *FeatureLoads) startScheduled(ctx context.Context, f *flow) error {
+func (l *featureLoads) startScheduled(ctx context.Context, f *flow) error {
 	err := l.createTopic(ctx, f.name, nil)
 	if err == nil {
 		_, err = l.client.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{Topic: f.name, Name: "s"})
@@ -151,7 +151,7 @@ func (l *FeatureLoads) startScheduled(ctx context.Context, f *flow) error {
 }
 
 // startPush delivers to an endpoint in this process.
-func (l *FeatureLoads) startPush(ctx context.Context, f *flow) error {
+func (l *featureLoads) startPush(ctx context.Context, f *flow) error {
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if payload, err := io.ReadAll(r.Body); err != nil {
 			w.WriteHeader(http.StatusBadRequest)

@@ -19,7 +19,7 @@ import (
 )
 
 // startPubSub publishes, pulls and acknowledges with Google's REST API, each time at a random node.
-func (l *FeatureLoads) startPubSub(ctx context.Context, f *flow) error {
+func (l *featureLoads) startPubSub(ctx context.Context, f *flow) error {
 	web := &http.Client{Transport: l.cluster.Security.Transport(&http.Transport{}), Timeout: 10 * time.Second}
 	call := func(ctx context.Context, method, path string, request map[string]any, response any) error {
 		body, err := json.Marshal(request)
@@ -77,7 +77,7 @@ func (l *FeatureLoads) startPubSub(ctx context.Context, f *flow) error {
 }
 
 // kcat returns a function that makes kcat commands. Their settings, which include the token, are in a file.
-func (l *FeatureLoads) kcat(ctx context.Context) (func(ctx context.Context, args ...string) *exec.Cmd, error) {
+func (l *featureLoads) kcat(ctx context.Context) (func(ctx context.Context, args ...string) *exec.Cmd, error) {
 	settings := "bootstrap.servers=" + strings.Join(l.kafkaBrokers, ",") + "\n"
 	if cfg := l.cluster.Security.LoadConfig(); cfg.TokenSource != nil {
 		token, err := cfg.TokenSource(ctx)
@@ -96,7 +96,7 @@ func (l *FeatureLoads) kcat(ctx context.Context) (func(ctx context.Context, args
 }
 
 // startKafka runs an idempotent producer for each batch, and a group whose only member is replaced now and then.
-func (l *FeatureLoads) startKafka(ctx context.Context, f *flow) error {
+func (l *featureLoads) startKafka(ctx context.Context, f *flow) error {
 	kcat, err := l.kcat(ctx)
 	if err == nil {
 		err = l.createTopic(ctx, f.name, nil)

@@ -30,11 +30,11 @@ func start(ctx context.Context, c *harness.Cluster, partitions int) error {
 	if err := c.CLI().RunAll(ctx, create); err != nil {
 		return err
 	}
-	return AwaitBalance(ctx, c)
+	return awaitBalance(ctx, c)
 }
 
-// AwaitBalance waits until each group has its preferred leader. Until then, transfers raise the terms.
-func AwaitBalance(ctx context.Context, c *harness.Cluster) error {
+// awaitBalance waits until each group has its preferred leader. Until then, transfers raise the terms.
+func awaitBalance(ctx context.Context, c *harness.Cluster) error {
 	return c.Await(ctx, livenessPatience, func(ctx context.Context) error {
 		harness.Sleep(ctx, time.Second)
 		status, err := c.Nodes[0].Client.GetCluster(ctx)

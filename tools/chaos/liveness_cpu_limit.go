@@ -23,9 +23,9 @@ const (
 	maxElections = 20
 )
 
-// CPULimit limits each node to a quarter of a core under load. No node fails, so no publish may fail and leaders
+// cpuLimit limits each node to a quarter of a core under load. No node fails, so no publish may fail and leaders
 // must stay.
-func CPULimit(ctx context.Context, s *harness.Stage, c *harness.Cluster, partitions, rate int, d time.Duration) error {
+func cpuLimit(ctx context.Context, s *harness.Stage, c *harness.Cluster, partitions, rate int, d time.Duration) error {
 	if err := start(ctx, c, partitions); err != nil {
 		return err
 	}

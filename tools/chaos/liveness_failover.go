@@ -37,9 +37,9 @@ var failures = []failure{
 	}},
 }
 
-// LivenessFailover measures how long it takes until other nodes lead all groups of a failed one. Each node must have its data
+// livenessFailover measures how long it takes until other nodes lead all groups of a failed one. Each node must have its data
 // directory at the top of a file system of its own.
-func LivenessFailover(ctx context.Context, s *harness.Stage, c *harness.Cluster, partitions, rounds int) error {
+func livenessFailover(ctx context.Context, s *harness.Stage, c *harness.Cluster, partitions, rounds int) error {
 	if err := start(ctx, c, partitions); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func failOnce(ctx context.Context, s *harness.Stage, c *harness.Cluster, f failu
 	if err = errors.Join(err, undo()); err != nil {
 		return 0, err
 	}
-	return took, AwaitBalance(ctx, c)
+	return took, awaitBalance(ctx, c)
 }
 
 func awaitOtherLeaders(ctx context.Context, observer, victim *harness.Node) error {

@@ -131,27 +131,27 @@ var scenarios = map[string]func(*stage, context.Context) error{
 	"lose-rack":   (*stage).loseRack,
 
 	"compacted": func(s *stage, ctx context.Context) error {
-		return RunCompacted(ctx, s.Stage, s.nodes, s.messages, s.keys)
+		return runCompacted(ctx, s.Stage, s.nodes, s.messages, s.keys)
 	},
 	"scheduled": func(s *stage, ctx context.Context) error {
-		return RunScheduled(ctx, s.Stage, s.nodes, s.messages, counter)
+		return runScheduled(ctx, s.Stage, s.nodes, s.messages, counter)
 	},
 
-	"soak": func(s *stage, ctx context.Context) error { return RunSoak(ctx, s.Stage, s.nodes, s.time) },
+	"soak": func(s *stage, ctx context.Context) error { return runSoak(ctx, s.Stage, s.nodes, s.time) },
 
 	"cpu-limit": func(s *stage, ctx context.Context) error {
 		c, err := s.NewCluster(s.nodes)
 		if err != nil {
 			return err
 		}
-		return CPULimit(ctx, s.Stage, c, s.width, s.rate, s.time)
+		return cpuLimit(ctx, s.Stage, c, s.width, s.rate, s.time)
 	},
 	"failover": func(s *stage, ctx context.Context) error {
 		c, _, err := s.newClusterOnImages(ctx)
 		if err != nil {
 			return err
 		}
-		return LivenessFailover(ctx, s.Stage, c, s.width, s.losses)
+		return livenessFailover(ctx, s.Stage, c, s.width, s.losses)
 	},
 
 	"tls":       (*stage).moveToTLS,

@@ -27,8 +27,8 @@ type subscription = tapedeckv1.CreateSubscriptionRequest
 
 const shared = tapedeckv1.Mode_MODE_SHARED
 
-// Neighbors runs workloads against one cluster.
-type Neighbors struct {
+// neighbors runs workloads against one cluster.
+type neighbors struct {
 	cluster   *harness.Cluster
 	addresses []string
 	broker    string            // the first node's Kafka address
@@ -40,14 +40,14 @@ type Neighbors struct {
 	log       func(format string, args ...any)
 }
 
-// NewNeighbors returns workloads for a running cluster with authentication. They do not use the principal of its steady load.
-func NewNeighbors(ctx context.Context, c *harness.Cluster, broker string, log func(format string, args ...any),
-) (*Neighbors, error) {
+// newNeighbors returns workloads for a running cluster with authentication. They do not use the principal of its steady load.
+func newNeighbors(ctx context.Context, c *harness.Cluster, broker string, log func(format string, args ...any),
+) (*neighbors, error) {
 	token, err := newPrincipal(ctx, c, "neighbor", "publish,consume,manage *", "monitor")
 	if err != nil {
 		return nil, err
 	}
-	n := &Neighbors{cluster: c, addresses: c.Addresses(), broker: broker, tokens: map[string]string{}, log: log,
+	n := &neighbors{cluster: c, addresses: c.Addresses(), broker: broker, tokens: map[string]string{}, log: log,
 		http: &http.Client{Transport: c.Security.TransportAs(token, &http.Transport{})}}
 	n.client, err = client.New(client.Config{Addresses: n.addresses, Token: token, CallTimeout: 2 * time.Minute,
 		TLSFiles: client.TLSFiles{CA: c.Security.CAFile()}})
@@ -69,7 +69,7 @@ func newPrincipal(ctx context.Context, c *harness.Cluster, name string, grants .
 }
 
 // Close closes idle connections and the push endpoint.
-func (n *Neighbors) Close() {
+func (n *neighbors) Close() {
 	n.client.Close()
 	n.http.CloseIdleConnections()
 	if n.endpoint != nil {
@@ -81,7 +81,7 @@ func (n *Neighbors) Close() {
 type workloads map[string]func(ctx context.Context, topic string) error
 
 // Run runs the workloads that stress expansion, file descriptors and work queues, all at once.
-func (n *Neighbors) Run(ctx context.Context) error {
+func (n *neighbors) Run(ctx context.Context) error {
 	return n.runAll(ctx, workloads{
 		"alternating-filter":    n.alternatingFilter,
 		"compressible":          n.compressible,
@@ -100,7 +100,7 @@ func (n *Neighbors) Run(ctx context.Context) error {
 }
 
 // Verify checks the state that Run left, after the nodes were restarted.
-func (n *Neighbors) Verify(ctx context.Context) error {
+func (n *neighbors) Verify(ctx context.Context) error {
 	return n.runAll(ctx, workloads{
 		"many-partitions":   n.readManyPartitions,
 		"long-nack-ordered": n.stillDelayed,
@@ -108,7 +108,7 @@ func (n *Neighbors) Verify(ctx context.Context) error {
 	})
 }
 
-func (n *Neighbors) runAll(ctx context.Context, all workloads) (err error) {
+func (n *neighbors) runAll(ctx context.Context, all workloads) (err error) {
 	results := make(chan error)
 	for topic, run := range all {
 		go func() {
@@ -173,7 +173,7 @@ type dataset struct {
 }
 
 // create creates and fills a topic.
-func (n *Neighbors) create(ctx context.Context, topic string, d dataset) error {
+func (n *neighbors) create(ctx context.Context, topic string, d dataset) error {
 	partitions := max(d.partitions, 1)
 	_, err := n.client.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{Name: topic, Partitions: uint32(partitions)})
 	if err == nil && d.subscription != nil {
@@ -206,7 +206,7 @@ func (n *Neighbors) create(ctx context.Context, topic string, d dataset) error {
 type handler = func(context.Context, *client.Message) error
 
 // consume runs subscribers until they have handled want distinct messages. handle may be nil.
-func (n *Neighbors) consume(
+func (n *neighbors) consume(
 	ctx context.Context, topic string, subscribers, want int, handle handler, options ...client.SubscriberOption,
 ) error {
 	ctx, finish := context.WithCancel(ctx)

@@ -9,7 +9,7 @@ import (
 
 // Amplify runs the loads of package costload against the first node: the bursts, and then push delivery
 // and compaction of the batches that expand most.
-func (n *Neighbors) Amplify(ctx context.Context) error {
+func (n *neighbors) Amplify(ctx context.Context) error {
 	token, err := newPrincipal(ctx, n.cluster, "amplifying", "publish,consume,manage *")
 	if err != nil {
 		return err

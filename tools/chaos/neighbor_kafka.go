@@ -22,7 +22,7 @@ import (
 const kafkaPause = 500 * time.Millisecond
 
 // connections calls use for each of count connections, which log in as a tenant unless its name is empty.
-func (n *Neighbors) connections(
+func (n *neighbors) connections(
 	ctx context.Context, name string, count int, use func(ctx context.Context, conn *kafkatest.Conn) error,
 ) error {
 	return parallel(ctx, count, func(ctx context.Context, i int) error {
@@ -56,7 +56,7 @@ func neighborCall[Response kmsg.Response](conn *kafkatest.Conn, req kmsg.Request
 
 // repeat sends a request on count connections for tenantTime, and checks each response.
 func repeat[Response kmsg.Response](
-	ctx context.Context, n *Neighbors, name string, count int, req kmsg.Request, check func(Response) error,
+	ctx context.Context, n *neighbors, name string, count int, req kmsg.Request, check func(Response) error,
 ) error {
 	end := time.Now().Add(tenantTime)
 	return n.connections(ctx, name, count, func(ctx context.Context, conn *kafkatest.Conn) error {
@@ -80,7 +80,7 @@ func wantCode(got int16, want kafka.Code) error {
 	return nil
 }
 
-func (n *Neighbors) fetchMissingTopic(ctx context.Context, name string) error {
+func (n *neighbors) fetchMissingTopic(ctx context.Context, name string) error {
 	req := kafkatest.Fetch(similarName(similarTopics), make([]int64, 400)...)
 	return repeat(ctx, n, name, 1, req, func(resp *kmsg.FetchResponse) error {
 		return wantCode(resp.Topics[0].Partitions[0].ErrorCode, kafka.UnknownTopicOrPartition)
@@ -88,7 +88,7 @@ func (n *Neighbors) fetchMissingTopic(ctx context.Context, name string) error {
 }
 
 // stallLogins announces a large ApiVersions request on each connection, and sends no more. The node may close them.
-func (n *Neighbors) stallLogins(ctx context.Context, _ string) error {
+func (n *neighbors) stallLogins(ctx context.Context, _ string) error {
 	header := []byte{0, 0, 0xff, 0xff, 0, 18, 0, 0, 0, 0, 0, 1}
 	end := time.Now().Add(tenantTime)
 	return n.connections(ctx, "", 520, func(ctx context.Context, conn *kafkatest.Conn) error {
@@ -98,12 +98,12 @@ func (n *Neighbors) stallLogins(ctx context.Context, _ string) error {
 	})
 }
 
-func (n *Neighbors) createThrottled(ctx context.Context, name string) error {
+func (n *neighbors) createThrottled(ctx context.Context, name string) error {
 	err := n.cluster.CLI().RunAll(ctx, "quota set "+name+" --publish-rate 1MiB")
 	return errors.Join(err, n.create(ctx, name, dataset{}))
 }
 
-func (n *Neighbors) produceOverQuota(ctx context.Context, name string) error {
+func (n *neighbors) produceOverQuota(ctx context.Context, name string) error {
 	req := kafkatest.Produce(name, 0, kafkatest.Plain(strings.Repeat("x", 900_000)))
 	req.TimeoutMillis = 5000
 	var stored, delayed atomic.Bool
@@ -123,7 +123,7 @@ func (n *Neighbors) produceOverQuota(ctx context.Context, name string) error {
 }
 
 // joinLargeGroup has consumers of 400 topics join again and again, until a generation has them all.
-func (n *Neighbors) joinLargeGroup(ctx context.Context, name string) error {
+func (n *neighbors) joinLargeGroup(ctx context.Context, name string) error {
 	const members = 60
 	var subscribed kmsg.ConsumerMemberMetadata
 	for i := range 400 {
@@ -156,7 +156,7 @@ func (n *Neighbors) joinLargeGroup(ctx context.Context, name string) error {
 }
 
 // produceDenied sends batches that would expand to 15 MB each.
-func (n *Neighbors) produceDenied(ctx context.Context, name string) error {
+func (n *neighbors) produceDenied(ctx context.Context, name string) error {
 	records := make([]kmsg.Record, 15)
 	for i := range records {
 		records[i].Value = make([]byte, 1_000_000)
@@ -176,13 +176,13 @@ func (n *Neighbors) produceDenied(ctx context.Context, name string) error {
 
 const hoardedPartitions = 25
 
-func (n *Neighbors) createHoarded(ctx context.Context, name string) error {
+func (n *neighbors) createHoarded(ctx context.Context, name string) error {
 	err := n.cluster.CLI().RunAll(ctx, "acl grant listing consume group:modest*")
 	return errors.Join(err, n.create(ctx, name, dataset{partitions: hoardedPartitions}))
 }
 
 // fillCoordinators creates groups until all coordinators refuse that. Another principal must still be able to.
-func (n *Neighbors) fillCoordinators(ctx context.Context, name string) error {
+func (n *neighbors) fillCoordinators(ctx context.Context, name string) error {
 	const inARow = 40 // groups, which makes it unlikely that a coordinator has none of them
 	commit := func(conn *kafkatest.Conn, group string) (code int16, err error) {
 		req := kafkatest.Commit(group, name, 0, 1)
@@ -220,7 +220,7 @@ func (n *Neighbors) fillCoordinators(ctx context.Context, name string) error {
 }
 
 // listWithoutReading asks for the metadata of all topics, and never reads a response.
-func (n *Neighbors) listWithoutReading(ctx context.Context, name string) error {
+func (n *neighbors) listWithoutReading(ctx context.Context, name string) error {
 	end := time.Now().Add(tenantTime)
 	return n.connections(ctx, name, 100, func(ctx context.Context, conn *kafkatest.Conn) error {
 		_, err := conn.Send(kafkatest.Metadata())
@@ -231,13 +231,13 @@ func (n *Neighbors) listWithoutReading(ctx context.Context, name string) error {
 
 const largeBatchPartitions = 20
 
-func (n *Neighbors) createLargeBatches(ctx context.Context, name string) error {
+func (n *neighbors) createLargeBatches(ctx context.Context, name string) error {
 	return n.create(ctx, name, dataset{partitions: largeBatchPartitions, count: largeBatchPartitions,
 		message: func(int) *client.Message { return &client.Message{Payload: make([]byte, 900_000)} }})
 }
 
 // fetchLargeBatches has each of 100 consumers ask for 18 MB at once, until it gets some of that.
-func (n *Neighbors) fetchLargeBatches(ctx context.Context, name string) error {
+func (n *neighbors) fetchLargeBatches(ctx context.Context, name string) error {
 	req := kafkatest.Fetch(name, make([]int64, largeBatchPartitions)...)
 	req.MaxWaitMillis = 500
 	return n.connections(ctx, name, 100, func(_ context.Context, conn *kafkatest.Conn) error {

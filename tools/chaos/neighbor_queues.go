@@ -14,7 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 )
 
-func (n *Neighbors) manyWorkers(ctx context.Context, topic string) error {
+func (n *neighbors) manyWorkers(ctx context.Context, topic string) error {
 	const count, workers = 100_000, 50
 	if err := n.create(ctx, topic, dataset{subscription: &subscription{Mode: shared}, count: count}); err != nil {
 		return err
@@ -23,14 +23,14 @@ func (n *Neighbors) manyWorkers(ctx context.Context, topic string) error {
 }
 
 // pull waits up to one second for messages.
-func (n *Neighbors) pull(ctx context.Context, topic, member string, most uint32) (*tapedeckv1.PullResponse, error) {
+func (n *neighbors) pull(ctx context.Context, topic, member string, most uint32) (*tapedeckv1.PullResponse, error) {
 	return neighborRetry(ctx, n.rpc.Pull, &tapedeckv1.PullRequest{
 		Subscription: ref(topic), Member: member, MaxMessages: most, Wait: durationpb.New(time.Second),
 	})
 }
 
 // busyKey holds the first of 2,000 messages of one key and waits for another key's message behind them.
-func (n *Neighbors) busyKey(ctx context.Context, topic string) error {
+func (n *neighbors) busyKey(ctx context.Context, topic string) error {
 	const busy, pulls = 2000, 12
 	long := durationpb.New(10 * time.Minute)
 	if err := n.create(ctx, topic, dataset{
@@ -51,7 +51,7 @@ func (n *Neighbors) busyKey(ctx context.Context, topic string) error {
 
 // crashingWorker abandons every pull that contains the first of 100 messages. Only that message
 // may be dead-lettered.
-func (n *Neighbors) crashingWorker(ctx context.Context, topic string) error {
+func (n *neighbors) crashingWorker(ctx context.Context, topic string) error {
 	const count = 100
 	dead := topic + "-dead"
 	if err := errors.Join(n.create(ctx, dead, dataset{}), n.create(ctx, topic, dataset{
@@ -94,7 +94,7 @@ func (n *Neighbors) crashingWorker(ctx context.Context, topic string) error {
 }
 
 // handlerError restarts a subscriber whose handler fails. Each run must see a higher attempt.
-func (n *Neighbors) handlerError(mode tapedeckv1.Mode) func(context.Context, string) error {
+func (n *neighbors) handlerError(mode tapedeckv1.Mode) func(context.Context, string) error {
 	return func(ctx context.Context, topic string) error {
 		if err := n.create(ctx, topic, dataset{subscription: &subscription{Mode: mode}, count: 1}); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (n *Neighbors) handlerError(mode tapedeckv1.Mode) func(context.Context, str
 }
 
 // longNack delays a message for ten minutes; see stillDelayed.
-func (n *Neighbors) longNack(mode tapedeckv1.Mode) func(context.Context, string) error {
+func (n *neighbors) longNack(mode tapedeckv1.Mode) func(context.Context, string) error {
 	return func(ctx context.Context, topic string) error {
 		if err := n.create(ctx, topic, dataset{subscription: &subscription{Mode: mode}, count: 1}); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (n *Neighbors) longNack(mode tapedeckv1.Mode) func(context.Context, string)
 	}
 }
 
-func (n *Neighbors) stillDelayed(ctx context.Context, topic string) error {
+func (n *neighbors) stillDelayed(ctx context.Context, topic string) error {
 	for range 12 { // seconds, which is longer than the session timeout
 		res, err := n.pull(ctx, topic, "observer", 1)
 		if err != nil {
@@ -144,7 +144,7 @@ func (n *Neighbors) stillDelayed(ctx context.Context, topic string) error {
 }
 
 // concurrentHandlers blocks the handlers of one partition until 20 of them run at once.
-func (n *Neighbors) concurrentHandlers(ctx context.Context, topic string) error {
+func (n *neighbors) concurrentHandlers(ctx context.Context, topic string) error {
 	const count, concurrency = 200, 20
 	if err := n.create(ctx, topic, dataset{subscription: &subscription{Mode: shared}, count: count}); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 )
 
 // filtered publishes count messages and consumes every nth of them through a filter.
-func (n *Neighbors) filtered(
+func (n *neighbors) filtered(
 	ctx context.Context, topic string, count, size, nth int, options ...client.ProducerOption,
 ) error {
 	payload := make([]byte, size)
@@ -40,17 +40,17 @@ func (n *Neighbors) filtered(
 	})
 }
 
-func (n *Neighbors) alternatingFilter(ctx context.Context, topic string) error {
+func (n *neighbors) alternatingFilter(ctx context.Context, topic string) error {
 	return n.filtered(ctx, topic, 2000, 200, 2, client.WithBatchLimits(1<<20, 1000), client.WithLinger(time.Second))
 }
 
-func (n *Neighbors) compressible(ctx context.Context, topic string) error {
+func (n *neighbors) compressible(ctx context.Context, topic string) error {
 	return n.filtered(ctx, topic, 3000, 1_000_000, 3000, client.WithCompression(client.Zstd))
 }
 
 // largeHealthCheck sends 200 MB to the health check. The node may close the connection before
 // the client reads the refusal, so only a successful response is an error.
-func (n *Neighbors) largeHealthCheck(ctx context.Context, _ string) error {
+func (n *neighbors) largeHealthCheck(ctx context.Context, _ string) error {
 	body := append(bytes.Repeat([]byte(" "), 200_000_000), "{}"...)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost,
 		"http://"+n.addresses[0]+"/grpc.health.v1.Health/Check", bytes.NewReader(body))
@@ -70,7 +70,7 @@ func (n *Neighbors) largeHealthCheck(ctx context.Context, _ string) error {
 }
 
 // s2Stream publishes a batch in the s2 stream format, where the block format is required.
-func (n *Neighbors) s2Stream(ctx context.Context, topic string) error {
+func (n *neighbors) s2Stream(ctx context.Context, topic string) error {
 	err := n.create(ctx, topic, dataset{})
 	encoded := batch.Encode([]batch.Message{{Payload: make([]byte, 1000)}}, batch.Options{
 		Compression: batch.S2,
@@ -96,17 +96,17 @@ const (
 	wideMessages   = 3 * widePartitions
 )
 
-func (n *Neighbors) manyPartitions(ctx context.Context, topic string) error {
+func (n *neighbors) manyPartitions(ctx context.Context, topic string) error {
 	return n.create(ctx, topic, dataset{partitions: widePartitions, subscription: &subscription{}, count: wideMessages})
 }
 
-func (n *Neighbors) readManyPartitions(ctx context.Context, topic string) error {
+func (n *neighbors) readManyPartitions(ctx context.Context, topic string) error {
 	return n.consume(ctx, topic, 1, wideMessages, nil)
 }
 
 // Bulk offers more data at once than a node has memory: 16 producers publish 48 MB each, and
 // then 192 readers fetch 8 MB each.
-func (n *Neighbors) Bulk(ctx context.Context) error {
+func (n *neighbors) Bulk(ctx context.Context) error {
 	const topics, partitions, perPartition, readers = 16, 6, 8, 192
 	payload := make([]byte, 1_000_000)
 	if err := parallel(ctx, topics, func(ctx context.Context, i int) error {
@@ -135,7 +135,7 @@ func (n *Neighbors) Bulk(ctx context.Context) error {
 
 // Connections starts count long polls at the first node, each on its own connection. The node
 // must serve some and throttle others.
-func (n *Neighbors) Connections(ctx context.Context, count int) error {
+func (n *neighbors) Connections(ctx context.Context, count int) error {
 	const topic = "long-polls"
 	if err := n.create(ctx, topic, dataset{}); err != nil {
 		return err

@@ -29,7 +29,7 @@ type tenant struct {
 	run     func(ctx context.Context, name string) error
 }
 
-func (n *Neighbors) tenants() []tenant {
+func (n *neighbors) tenants() []tenant {
 	oneTopic := func(ctx context.Context, name string) error { return n.create(ctx, name, dataset{}) }
 	return []tenant{
 		{"missing", []string{"consume *"}, n.createSimilarTopics, n.fetchMissingTopic},
@@ -46,7 +46,7 @@ func (n *Neighbors) tenants() []tenant {
 }
 
 // PrepareTenants creates the principals, topics, subscriptions and messages that RunTenants uses.
-func (n *Neighbors) PrepareTenants(ctx context.Context) error {
+func (n *neighbors) PrepareTenants(ctx context.Context) error {
 	all := workloads{}
 	for _, t := range n.tenants() {
 		token, err := newPrincipal(ctx, n.cluster, t.name, t.grants...)
@@ -62,7 +62,7 @@ func (n *Neighbors) PrepareTenants(ctx context.Context) error {
 }
 
 // RunTenants runs the workloads that try to take a node's budgets from other principals, all at once.
-func (n *Neighbors) RunTenants(ctx context.Context) error {
+func (n *neighbors) RunTenants(ctx context.Context) error {
 	all := workloads{}
 	for _, t := range n.tenants() {
 		all[t.name] = t.run
@@ -72,7 +72,7 @@ func (n *Neighbors) RunTenants(ctx context.Context) error {
 
 func similarName(i int) string { return fmt.Sprintf("%s.%03d", strings.Repeat("orders.", 8), i) }
 
-func (n *Neighbors) createSimilarTopics(ctx context.Context, _ string) error {
+func (n *neighbors) createSimilarTopics(ctx context.Context, _ string) error {
 	const workers = 4
 	return parallel(ctx, workers, func(ctx context.Context, first int) error {
 		for i := first; i < similarTopics; i += workers {
@@ -106,7 +106,7 @@ func (e *pushEndpoint) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (n *Neighbors) createPushSubscriptions(ctx context.Context, topic string) error {
+func (n *neighbors) createPushSubscriptions(ctx context.Context, topic string) error {
 	n.endpoint = &pushEndpoint{paths: map[string]bool{}, complete: make(chan struct{})}
 	n.endpoint.Server = httptest.NewServer(n.endpoint)
 	err := n.create(ctx, topic, dataset{})
@@ -117,7 +117,7 @@ func (n *Neighbors) createPushSubscriptions(ctx context.Context, topic string) e
 	return err
 }
 
-func (n *Neighbors) push(ctx context.Context, topic string) error {
+func (n *neighbors) push(ctx context.Context, topic string) error {
 	_, err := neighborRetry(ctx, n.rpc.Publish,
 		&tapedeckv1.PublishRequest{Topic: topic, Messages: []*tapedeckv1.Message{{Payload: []byte("x")}}})
 	if err != nil {
@@ -134,7 +134,7 @@ func (n *Neighbors) push(ctx context.Context, topic string) error {
 const scheduledTopics, scheduledMessages = 24, 150
 
 // scheduleSoon gives each topic 15 MB of messages that are due soon enough for their leader to load them.
-func (n *Neighbors) scheduleSoon(ctx context.Context, name string) error {
+func (n *neighbors) scheduleSoon(ctx context.Context, name string) error {
 	batch := make([]client.ScheduledMessage, 5)
 	for i := range batch {
 		batch[i] = client.ScheduledMessage{Message: &client.Message{Payload: make([]byte, 100_000)},
@@ -153,7 +153,7 @@ func (n *Neighbors) scheduleSoon(ctx context.Context, name string) error {
 	return nil
 }
 
-func (n *Neighbors) listScheduled(ctx context.Context, name string) error {
+func (n *neighbors) listScheduled(ctx context.Context, name string) error {
 	count := 0
 	for _, err := range n.client.Scheduled(ctx, name+"-0") {
 		if err != nil {

@@ -64,7 +64,7 @@ func (s *stage) noisyNeighbor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	neighbors, err := NewNeighbors(ctx, c, brokers[0], s.Say)
+	neighbors, err := newNeighbors(ctx, c, brokers[0], s.Say)
 	if err != nil {
 		return err
 	}

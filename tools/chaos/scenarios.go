@@ -42,9 +42,9 @@ func (s *stage) random(ctx context.Context) error {
 	cfg := loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(s.nodes), consumers: 2,
 		seeker: true, reader: true, restarts: true, queue: s.features}
 	s.configureTiering(c, &cfg)
-	var loads *FeatureLoads
+	var loads *featureLoads
 	if s.features {
-		if loads, err = ConfigureFeatures(s.Stage, c); err != nil {
+		if loads, err = configureFeatures(s.Stage, c); err != nil {
 			return err
 		}
 	}

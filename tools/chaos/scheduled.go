@@ -38,7 +38,7 @@ type scheduledRun struct {
 	*harness.Stage
 	cluster *harness.Cluster
 	client  *client.Client
-	metric  ScheduledMetric
+	metric  scheduledMetric
 
 	count, steady, near int
 	full                bool
@@ -50,11 +50,11 @@ type scheduledRun struct {
 	kills               int
 }
 
-// ScheduledMetric returns the value of a series in a node's metrics.
-type ScheduledMetric func(ctx context.Context, n *harness.Node, series string) (float64, error)
+// scheduledMetric returns the value of a series in a node's metrics.
+type scheduledMetric func(ctx context.Context, n *harness.Node, series string) (float64, error)
 
-// RunScheduled schedules count messages in random order and checks their release.
-func RunScheduled(ctx context.Context, s *harness.Stage, nodes, count int, metric ScheduledMetric) (err error) {
+// runScheduled schedules count messages in random order and checks their release.
+func runScheduled(ctx context.Context, s *harness.Stage, nodes, count int, metric scheduledMetric) (err error) {
 	if count < minSize || count > model.MaxScheduled {
 		return fmt.Errorf("-messages must be between %d and %d", minSize, model.MaxScheduled)
 	}

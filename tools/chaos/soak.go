@@ -38,8 +38,8 @@ type soak struct {
 	samples map[string][]sample // by node
 }
 
-// RunSoak soaks a new cluster for about the given time. An interval runs at least one cycle of clients.
-func RunSoak(ctx context.Context, stage *harness.Stage, nodes int, duration time.Duration) error {
+// runSoak soaks a new cluster for about the given time. An interval runs at least one cycle of clients.
+func runSoak(ctx context.Context, stage *harness.Stage, nodes int, duration time.Duration) error {
 	s := &soak{stage: stage, samples: map[string][]sample{}}
 	if err := s.start(ctx, nodes, duration); err != nil {
 		return err

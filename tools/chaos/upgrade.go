@@ -58,9 +58,9 @@ func (s *stage) upgrade(ctx context.Context) error {
 	cfg := s.steady(s.nodes, 2)
 	cfg.queue, cfg.seeker = true, true
 	s.configureTiering(c, &cfg)
-	var loads *FeatureLoads
+	var loads *featureLoads
 	if s.features {
-		loads, err = ConfigureFeatures(s.Stage, c)
+		loads, err = configureFeatures(s.Stage, c)
 		if err != nil {
 			return err
 		}

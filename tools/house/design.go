@@ -15,9 +15,9 @@ var (
 	scenarioName = regexp.MustCompile(`\bscenarios/\w+\.txt`)
 )
 
-// Design checks the package map in docs/internals/packages.md: it lists every package except
+// design checks the package map in docs/internals/packages.md: it lists every package except
 // internal ones, and every directory that it lists exists.
-func Design(t *Tree, design string) ([]Breach, error) {
+func design(t *Tree, design string) ([]Breach, error) {
 	var breaches []Breach
 	breach := func(what string) { breaches = append(breaches, Breach{"docs/internals/packages.md", what}) }
 	mapped := map[string]bool{}
@@ -39,8 +39,8 @@ func Design(t *Tree, design string) ([]Breach, error) {
 	return breaches, nil
 }
 
-// Invariants checks that the tests and scenarios named in docs/reference/invariants.md exist.
-func Invariants(t *Tree, page string) ([]Breach, error) {
+// invariants checks that the tests and scenarios named in docs/reference/invariants.md exist.
+func invariants(t *Tree, page string) ([]Breach, error) {
 	var breaches []Breach
 	breach := func(what string) { breaches = append(breaches, Breach{"docs/reference/invariants.md", what}) }
 	invariants := tableRows(page, "Invariant")
@@ -101,7 +101,7 @@ func tableRows(text, title string) (rows [][]string) {
 // functions are a package's, tests included; it may be a module of its own.
 func functions(t *Tree, pkg string) ([]string, error) {
 	if _, err := os.Stat(filepath.Join(t.Root, pkg, "go.mod")); err == nil {
-		nested, err := Load(filepath.Join(t.Root, pkg))
+		nested, err := load(filepath.Join(t.Root, pkg))
 		if err != nil {
 			return nil, err
 		}

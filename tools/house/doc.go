@@ -20,8 +20,8 @@ import (
 	"strings"
 )
 
-// Module is the import path of the tree's root.
-const Module = "github.com/tapedeck/tapedeck"
+// module is the import path of the tree's root.
+const module = "github.com/tapedeck/tapedeck"
 
 // Breach is a rule broken at a place.
 type Breach struct {
@@ -31,8 +31,8 @@ type Breach struct {
 
 func (b Breach) String() string { return b.Where + ": " + b.What }
 
-// File is one Go file, parsed with its comments.
-type File struct {
+// file is one Go file, parsed with its comments.
+type file struct {
 	Path      string // relative to the root, with slashes
 	Source    []byte
 	AST       *ast.File
@@ -41,17 +41,17 @@ type File struct {
 }
 
 // Package is the folder the file is in; "." is the root.
-func (f *File) Package() string { return path.Dir(f.Path) }
+func (f *file) Package() string { return path.Dir(f.Path) }
 
 // Tree is every Go file below a root.
 type Tree struct {
 	Root  string
 	Fset  *token.FileSet
-	Files []*File
+	Files []*file
 }
 
-// FindRoot goes up from the working folder to the one with go.mod.
-func FindRoot() (string, error) {
+// findRoot goes up from the working folder to the one with go.mod.
+func findRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err
@@ -68,9 +68,9 @@ func FindRoot() (string, error) {
 	}
 }
 
-// Load parses every Go file below root, without nested modules, testdata,
+// load parses every Go file below root, without nested modules, testdata,
 // hidden folders and what a build leaves behind.
-func Load(root string) (*Tree, error) {
+func load(root string) (*Tree, error) {
 	t := &Tree{Root: root, Fset: token.NewFileSet()}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -112,13 +112,13 @@ func (t *Tree) Add(name string, source []byte) error {
 	if err != nil {
 		return err
 	}
-	t.Files = append(t.Files, &File{
+	t.Files = append(t.Files, &file{
 		Path: name, Source: source, AST: parsed,
 		Test: strings.HasSuffix(name, "_test.go"), Generated: ast.IsGenerated(parsed),
 	})
 	return nil
 }
 
-func (t *Tree) at(f *File, p token.Pos) string {
+func (t *Tree) at(f *file, p token.Pos) string {
 	return fmt.Sprintf("%s:%d", f.Path, t.Fset.Position(p).Line)
 }

@@ -12,11 +12,11 @@ import (
 
 // tree is the whole tree, parsed once.
 var tree = sync.OnceValues(func() (*Tree, error) {
-	root, err := FindRoot()
+	root, err := findRoot()
 	if err != nil {
 		return nil, err
 	}
-	return Load(root)
+	return load(root)
 })
 
 func loaded(t *testing.T) *Tree {
@@ -34,7 +34,7 @@ func lattice(t *testing.T) *Lattice {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := ParseLattice(string(text))
+	l, err := parseLattice(string(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func report(t *testing.T, breaches []Breach) {
 	}
 }
 
-func TestImports(t *testing.T) { report(t, Imports(loaded(t), lattice(t))) }
+func TestImports(t *testing.T) { report(t, imports(loaded(t), lattice(t))) }
 
 // The bans must hold for all that the simulator runs, whatever the table says.
 func TestPureTrees(t *testing.T) {
@@ -60,7 +60,7 @@ func TestPureTrees(t *testing.T) {
 		// These packages drive tests; the simulator does not run them.
 		harness := slices.ContainsFunc([]string{"sim/apptest/", "sim/simtest/", "sim/internal/testrun/"},
 			func(tree string) bool { return strings.HasPrefix(pkg+"/", tree) })
-		if simulated && !harness && !l.Pure(pkg) {
+		if simulated && !harness && !l.pure(pkg) {
 			t.Errorf("%s must be pure: take std out of its line in lattice.txt", pkg)
 		}
 	}
@@ -68,7 +68,7 @@ func TestPureTrees(t *testing.T) {
 
 func TestPurity(t *testing.T) {
 	tree, l := loaded(t), lattice(t)
-	pure := slices.DeleteFunc(packages(tree), func(pkg string) bool { return !l.Pure(pkg) })
+	pure := slices.DeleteFunc(packages(tree), func(pkg string) bool { return !l.pure(pkg) })
 	if len(pure) < 5 {
 		t.Fatalf("only %v would be checked", pure)
 	}
@@ -76,12 +76,12 @@ func TestPurity(t *testing.T) {
 	for _, pkg := range pure {
 		patterns = append(patterns, "./"+pkg)
 	}
-	types, err := NewTypes(tree, patterns...)
+	types, err := newTypes(tree, patterns...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, pkg := range pure {
-		breaches, err := types.Purity(pkg)
+		breaches, err := types.purity(pkg)
 		if err != nil {
 			t.Error(err)
 		}
@@ -101,21 +101,21 @@ func packages(tree *Tree) []string {
 	return slices.Compact(all)
 }
 
-func TestLineWidth(t *testing.T) { report(t, WideLines(loaded(t))) }
+func TestLineWidth(t *testing.T) { report(t, wideLines(loaded(t))) }
 
 func TestWords(t *testing.T) {
-	breaches, err := TreeWords(loaded(t).Root)
+	breaches, err := treeWords(loaded(t).Root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	report(t, breaches)
 }
 
-func TestDocs(t *testing.T) { report(t, Docs(loaded(t))) }
+func TestDocs(t *testing.T) { report(t, docs(loaded(t))) }
 
-func TestDesign(t *testing.T) { checkPage(t, "docs/internals/packages.md", Design) }
+func TestDesign(t *testing.T) { checkPage(t, "docs/internals/packages.md", design) }
 
-func TestInvariants(t *testing.T) { checkPage(t, "docs/reference/invariants.md", Invariants) }
+func TestInvariants(t *testing.T) { checkPage(t, "docs/reference/invariants.md", invariants) }
 
 func checkPage(t *testing.T, name string, check func(*Tree, string) ([]Breach, error)) {
 	t.Helper()

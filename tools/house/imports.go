@@ -48,8 +48,8 @@ type row struct {
 	allowed []string
 }
 
-// ParseLattice reads the table's text.
-func ParseLattice(text string) (*Lattice, error) {
+// parseLattice reads the table's text.
+func parseLattice(text string) (*Lattice, error) {
 	l := &Lattice{}
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
@@ -87,8 +87,8 @@ func (l *Lattice) find(pkg string) (row, bool) {
 	return best, found
 }
 
-// Pure says whether a package is in the table without std.
-func (l *Lattice) Pure(pkg string) bool {
+// pure says whether a package is in the table without std.
+func (l *Lattice) pure(pkg string) bool {
 	r, ok := l.find(pkg)
 	return ok && !r.std
 }
@@ -104,7 +104,7 @@ func matches(pattern, pkg string) bool {
 
 // allows says whether an entry of the table covers an import path.
 func allows(entry, imported string) bool {
-	if own, ok := strings.CutPrefix(imported, Module+"/"); ok {
+	if own, ok := strings.CutPrefix(imported, module+"/"); ok {
 		return matches(entry, own)
 	}
 	if below, open := strings.CutSuffix(entry, "/..."); open {
@@ -113,9 +113,9 @@ func allows(entry, imported string) bool {
 	return imported == entry || strings.HasPrefix(imported, entry+"/") && strings.Contains(entry, ".")
 }
 
-// Imports reports every direct import of a non-test file that the table does
+// imports reports every direct import of a non-test file that the table does
 // not allow, and every package that is not in the table.
-func Imports(t *Tree, l *Lattice) []Breach {
+func imports(t *Tree, l *Lattice) []Breach {
 	var breaches []Breach
 	unknown := map[string]bool{}
 	for _, f := range t.Files {
@@ -150,7 +150,7 @@ func (r row) refuses(imported string) string {
 		return ""
 	}
 	first, _, _ := strings.Cut(imported, "/")
-	if strings.HasPrefix(imported, Module+"/") {
+	if strings.HasPrefix(imported, module+"/") {
 		return "the lattice does not allow it, since " + r.pattern + " must not know of it; turn the dependency round"
 	}
 	if strings.Contains(first, ".") {

@@ -53,9 +53,9 @@ type Types struct {
 	imports types.Importer
 }
 
-// NewTypes prepares type checking of packages matching the patterns: the go
+// newTypes prepares type checking of packages matching the patterns: the go
 // command compiles what they import, and its export data is read.
-func NewTypes(t *Tree, patterns ...string) (*Types, error) {
+func newTypes(t *Tree, patterns ...string) (*Types, error) {
 	args := append([]string{"list", "-e", "-export", "-deps", "-f", "{{.ImportPath}}\t{{.Export}}"}, patterns...)
 	cmd := exec.Command("go", args...)
 	cmd.Dir = t.Root
@@ -79,9 +79,9 @@ func NewTypes(t *Tree, patterns ...string) (*Types, error) {
 	return &Types{t, importer.ForCompiler(t.Fset, "gc", open)}, nil
 }
 
-// Purity reports what a package's non-test files use that a pure one must not.
-func (c *Types) Purity(pkg string) ([]Breach, error) {
-	var files []*File
+// purity reports what a package's non-test files use that a pure one must not.
+func (c *Types) purity(pkg string) ([]Breach, error) {
+	var files []*file
 	var parsed []*ast.File
 	for _, f := range c.tree.Files {
 		if f.Package() == pkg && !f.Test {
@@ -91,7 +91,7 @@ func (c *Types) Purity(pkg string) ([]Breach, error) {
 	}
 	info := &types.Info{Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{}}
 	config := types.Config{Importer: c.imports}
-	if _, err := config.Check(path.Join(Module, pkg), c.tree.Fset, parsed, info); err != nil {
+	if _, err := config.Check(path.Join(module, pkg), c.tree.Fset, parsed, info); err != nil {
 		return nil, fmt.Errorf("check types of %s: %w", pkg, err)
 	}
 	var breaches []Breach
@@ -104,7 +104,7 @@ func (c *Types) Purity(pkg string) ([]Breach, error) {
 }
 
 // excusedLines are those with an order comment and those after one.
-func excusedLines(t *Tree, f *File) map[int]bool {
+func excusedLines(t *Tree, f *file) map[int]bool {
 	lines := map[int]bool{}
 	for _, group := range f.AST.Comments {
 		for _, comment := range group.List {
@@ -120,7 +120,7 @@ func excusedLines(t *Tree, f *File) map[int]bool {
 
 type purity struct {
 	types    *Types
-	file     *File
+	file     *file
 	info     *types.Info
 	excused  map[int]bool
 	sorted   map[ast.Node]bool // calls and loops whose order is taken care of

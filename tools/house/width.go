@@ -9,8 +9,8 @@ import (
 // maxLineWidth is in characters. A tab counts as one.
 const maxLineWidth = 120
 
-// WideLines reports the lines that exceed maxLineWidth, except in generated files.
-func WideLines(t *Tree) []Breach {
+// wideLines reports the lines that exceed maxLineWidth, except in generated files.
+func wideLines(t *Tree) []Breach {
 	var breaches []Breach
 	for _, f := range t.Files {
 		if f.Generated {

@@ -46,8 +46,8 @@ func Words(name string, content []byte) []Breach {
 	return breaches
 }
 
-// Tracked lists the files that git tracks; without git, all that would be.
-func Tracked(root string) ([]string, error) {
+// tracked lists the files that git tracks; without git, all that would be.
+func tracked(root string) ([]string, error) {
 	cmd := exec.Command("git", "ls-files", "-z")
 	cmd.Dir = root
 	if out, err := cmd.Output(); err == nil {
@@ -71,9 +71,9 @@ func Tracked(root string) ([]string, error) {
 	return names, err
 }
 
-// TreeWords reports forbidden words in all tracked files.
-func TreeWords(root string) ([]Breach, error) {
-	names, err := Tracked(root)
+// treeWords reports forbidden words in all tracked files.
+func treeWords(root string) ([]Breach, error) {
+	names, err := tracked(root)
 	if err != nil {
 		return nil, err
 	}
@@ -91,9 +91,9 @@ func TreeWords(root string) ([]Breach, error) {
 	return breaches, nil
 }
 
-// Docs reports packages without exactly one package comment that begins as it
+// docs reports packages without exactly one package comment that begins as it
 // should, so that what a package owns is said in one place.
-func Docs(t *Tree) []Breach {
+func docs(t *Tree) []Breach {
 	texts := map[string][]string{}
 	kinds := map[string]string{}
 	var order []string

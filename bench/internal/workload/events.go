@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 )
 
-// EventBytes is the size of a JSON event with its stamp.
-const EventBytes = 430
+// eventBytes is the size of a JSON event with its stamp.
+const eventBytes = 430
 
 // The load generator overwrites the 16 leading spaces with its stamp.
 const eventFormat = `                {"event_id":"%016x","type":%q,"time":"2026-03-14T09:%02d:%02d.%03dZ",` +
@@ -22,10 +22,10 @@ func newEvents() func() []byte {
 	var ms int
 	return func() []byte {
 		ms += rng.IntN(10)
-		event := fmt.Appendf(make([]byte, 0, EventBytes), eventFormat,
+		event := fmt.Appendf(make([]byte, 0, eventBytes), eventFormat,
 			rng.Uint64(), pick("page_view", "add_to_cart", "checkout", "search"), ms/60_000%60, ms/1000%60, ms%1000,
 			rng.IntN(100_000), pick("US", "DE", "BR", "IN", "JP"), pick("free", "plus", "business"), rng.IntN(500),
 			pick("android", "ios", "windows"), 100*rng.IntN(100)+99)
-		return append(event, bytes.Repeat([]byte(" "), EventBytes-len(event))...)
+		return append(event, bytes.Repeat([]byte(" "), eventBytes-len(event))...)
 	}
 }

@@ -38,7 +38,7 @@ func TestEventsAreDistinctJSON(t *testing.T) {
 	next, seen := newEvents(), map[string]bool{}
 	for range 2000 {
 		event := next()
-		if len(event) != EventBytes || !json.Valid(event[16:]) || seen[string(event)] {
+		if len(event) != eventBytes || !json.Valid(event[16:]) || seen[string(event)] {
 			t.Fatalf("bad event of %d bytes: %s", len(event), event)
 		}
 		seen[string(event)] = true

@@ -34,7 +34,7 @@ const (
 
 // Kinds of workloads. Only the first four run on other brokers.
 const (
-	Publish    = "publish"
+	publish    = "publish"
 	EndToEnd   = "e2e"
 	Consume    = "consume"
 	Fleet      = "fleet" // many topics and clients, at a low rate each
@@ -93,7 +93,7 @@ type Spec struct {
 
 // Generic reports whether Runner generates the load itself.
 func (s *Spec) Generic() bool {
-	return s.Kind == Publish || s.Kind == EndToEnd || s.Kind == Consume || s.Kind == Fleet
+	return s.Kind == publish || s.Kind == EndToEnd || s.Kind == Consume || s.Kind == Fleet
 }
 
 // ProducersPerTopic returns the number of producers that a Topic opens.
@@ -282,10 +282,10 @@ func All() []Spec {
 }
 
 func (s *Spec) setDefaults() {
-	s.Kind, s.Scale = cmp.Or(s.Kind, Publish), cmp.Or(s.Scale, 1)
+	s.Kind, s.Scale = cmp.Or(s.Kind, publish), cmp.Or(s.Scale, 1)
 	s.Topics, s.Producers = cmp.Or(s.Topics, 1), cmp.Or(s.Producers, 1)
 	if s.JSON {
-		s.MessageBytes = EventBytes
+		s.MessageBytes = eventBytes
 	}
 	// A full run includes the everyday table.
 	s.Systems = slices.DeleteFunc(slices.Clone(Systems), func(system string) bool {

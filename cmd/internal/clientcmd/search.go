@@ -31,8 +31,8 @@ type searchCmd struct {
 	MaxScan cli.ByteSize `help:"Most message data to read." default:"1GiB" placeholder:"SIZE"`
 }
 
-func (c *searchCmd) query() (SearchQuery, error) {
-	q := SearchQuery{Key: c.Key, Text: c.Text, Attributes: map[string]*string{}}
+func (c *searchCmd) query() (searchQuery, error) {
+	q := searchQuery{Key: c.Key, Text: c.Text, Attributes: map[string]*string{}}
 	for _, text := range c.Attribute {
 		name, value, hasValue := strings.Cut(text, "=")
 		if _, twice := q.Attributes[name]; twice || name == "" {
@@ -84,8 +84,8 @@ func (c *searchCmd) offsetsAt(ctx context.Context, cl *client.Client, at *timest
 }
 
 // scanner selects the offsets to read. With --event-time, it adds the time range to the query.
-func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Stdio, q *SearchQuery,
-) (*SearchScanner, error) {
+func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Stdio, q *searchQuery,
+) (*searchScanner, error) {
 	since, err := parseTimeFlag(std, "--since", c.Since)
 	if err != nil {
 		return nil, err
@@ -115,9 +115,9 @@ func (c *searchCmd) scanner(ctx context.Context, cl *client.Client, std *cli.Std
 	if c.Partition != nil && int(*c.Partition) >= len(from) {
 		return nil, fmt.Errorf("topic %q has no partition %d", c.Topic, *c.Partition)
 	}
-	s := &SearchScanner{Fetch: cl.Fetch, Topic: c.Topic}
+	s := &searchScanner{Fetch: cl.Fetch, Topic: c.Topic}
 	for p := range min(len(from), len(to)) {
-		s.Ranges = append(s.Ranges, SearchRange{Partition: uint32(p), From: from[p], To: max(from[p], to[p]),
+		s.Ranges = append(s.Ranges, searchRange{Partition: uint32(p), From: from[p], To: max(from[p], to[p]),
 			Gaps: toGaps(topic.GetPartitions()[p].GetGaps())})
 	}
 	return s, nil
@@ -158,7 +158,7 @@ func (c *searchCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	})
 }
 
-func (c *searchCmd) scan(ctx context.Context, std *cli.Stdio, s *SearchScanner, q *SearchQuery) (uint64, error) {
+func (c *searchCmd) scan(ctx context.Context, std *cli.Stdio, s *searchScanner, q *searchQuery) (uint64, error) {
 	var read, matches atomic.Uint64
 	total := s.Left()
 	defer cli.ShowProgress(std.Err, func() string {

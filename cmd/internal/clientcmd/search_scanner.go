@@ -19,8 +19,8 @@ import (
 // fetchMessages is the most that one request reads.
 const fetchMessages = 1000
 
-// SearchQuery selects messages. A message must satisfy every part that is set.
-type SearchQuery struct {
+// searchQuery selects messages. A message must satisfy every part that is set.
+type searchQuery struct {
 	Key        *string            // the whole key
 	Text       string             // a part of the payload
 	Attributes map[string]*string // a nil value matches any value
@@ -29,7 +29,7 @@ type SearchQuery struct {
 }
 
 // Matches reports whether a message satisfies the query.
-func (q *SearchQuery) Matches(m *client.Message) bool {
+func (q *searchQuery) Matches(m *client.Message) bool {
 	at := m.EventTime
 	if at.IsZero() {
 		at = m.AppendTime
@@ -47,8 +47,8 @@ func (q *SearchQuery) Matches(m *client.Message) bool {
 	return (q.Key == nil || string(m.Key) == *q.Key) && bytes.Contains(m.Payload, []byte(q.Text))
 }
 
-// SearchRange is the offsets [From, To) of a partition.
-type SearchRange struct {
+// searchRange is the offsets [From, To) of a partition.
+type searchRange struct {
 	Partition uint32
 	From, To  uint64
 	Gaps      call.Gaps
@@ -56,18 +56,18 @@ type SearchRange struct {
 }
 
 // countBelow returns how many messages the range can have below an offset.
-func (r *SearchRange) countBelow(end uint64) uint64 {
+func (r *searchRange) countBelow(end uint64) uint64 {
 	return r.Gaps.Count(model.Offset(r.From), model.Offset(end))
 }
 
-// SearchFetch is client.Client.Fetch.
-type SearchFetch func(context.Context, client.FetchRequest) (*client.FetchResult, error)
+// searchFetch is client.Client.Fetch.
+type searchFetch func(context.Context, client.FetchRequest) (*client.FetchResult, error)
 
-// SearchScanner reads ranges, always continuing with the one that is furthest back in time.
-type SearchScanner struct {
-	Fetch  SearchFetch
+// searchScanner reads ranges, always continuing with the one that is furthest back in time.
+type searchScanner struct {
+	Fetch  searchFetch
 	Topic  string
-	Ranges []SearchRange // what is left
+	Ranges []searchRange // what is left
 
 	Messages, Bytes uint64 // read so far
 	Deleted         uint64 // messages that retention removed before they were read
@@ -79,7 +79,7 @@ type SearchScanner struct {
 }
 
 // Left returns the number of messages that have not been read.
-func (s *SearchScanner) Left() (n uint64) {
+func (s *searchScanner) Left() (n uint64) {
 	for _, r := range s.Ranges {
 		n += r.countBelow(r.To)
 	}
@@ -88,7 +88,7 @@ func (s *SearchScanner) Left() (n uint64) {
 
 // Reached returns the append time before which every message was read. It is zero while a range
 // has not been started.
-func (s *SearchScanner) Reached() time.Time {
+func (s *searchScanner) Reached() time.Time {
 	if i := s.earliest(); i >= 0 {
 		return s.Ranges[i].reached
 	}
@@ -97,12 +97,12 @@ func (s *SearchScanner) Reached() time.Time {
 
 // Resume returns a time from which another scan finds everything that is left. It reports false if
 // that scan would skip nothing, and so stop at the same place.
-func (s *SearchScanner) Resume() (time.Time, bool) {
+func (s *searchScanner) Resume() (time.Time, bool) {
 	at := s.Reached()
 	return at, at.After(s.oldest)
 }
 
-func (s *SearchScanner) earliest() int {
+func (s *searchScanner) earliest() int {
 	best := -1
 	for i, r := range s.Ranges {
 		if r.From < r.To && (best < 0 || r.reached.Before(s.Ranges[best].reached)) {
@@ -113,7 +113,7 @@ func (s *SearchScanner) earliest() int {
 }
 
 // Next returns the next message, or nil at the end.
-func (s *SearchScanner) Next(ctx context.Context) (*client.Message, error) {
+func (s *searchScanner) Next(ctx context.Context) (*client.Message, error) {
 	for len(s.buffer) == 0 {
 		if s.active = s.earliest(); s.active < 0 {
 			return nil, nil
@@ -135,7 +135,7 @@ func (s *SearchScanner) Next(ctx context.Context) (*client.Message, error) {
 	return m, nil
 }
 
-func (s *SearchScanner) fill(ctx context.Context, r *SearchRange) error {
+func (s *searchScanner) fill(ctx context.Context, r *searchRange) error {
 	result, err := s.Fetch(ctx, client.FetchRequest{Topic: s.Topic, Partition: r.Partition, Offset: r.From,
 		MaxMessages: uint32(min(r.To-r.From, fetchMessages))})
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == client.ReasonOffsetTooOld && e.Start > r.From {

@@ -46,7 +46,7 @@ func (f *storageFlags) checkStorage(log *slog.Logger) error {
 	result := make(chan error, 1)
 	go func() { // a slow check goes on, so that it deletes its objects
 		defer func() { _ = store.Close() }()
-		result <- CheckStore(store, log)
+		result <- checkStore(store, log)
 	}()
 	timeout := cmp.Or(f.checkTimeout, storeCheckTimeout)
 	select {
@@ -71,7 +71,7 @@ func (f *storageFlags) startNode(cfg live.Config, dir, engine string) (_ *LocalN
 			return nil, fmt.Errorf("--object-store: %w", err)
 		}
 		if f.unchecked {
-			cfg.ObjectStore = StoreGuard(cfg.ObjectStore, cfg.Log)
+			cfg.ObjectStore = storeGuard(cfg.ObjectStore, cfg.Log)
 		}
 	}
 	return StartNode(cfg, dir, engine)

@@ -39,9 +39,9 @@ func newCheck(store objectstore.Store, log *slog.Logger) check {
 	return check{store, log, "access-check-" + strings.ToLower(rand.Text()) + "/"}
 }
 
-// CheckStore writes, reads, lists and deletes a few small objects. The error wraps objectstore.ErrConfig
+// checkStore writes, reads, lists and deletes a few small objects. The error wraps objectstore.ErrConfig
 // if the store is unfit, and is otherwise temporary.
-func CheckStore(store objectstore.Store, log *slog.Logger) error { return newCheck(store, log).run() }
+func checkStore(store objectstore.Store, log *slog.Logger) error { return newCheck(store, log).run() }
 
 func (c check) run() error {
 	if _, err := c.store.List(c.dir, "", 1); err != nil { // during an outage, leave nothing to clean up

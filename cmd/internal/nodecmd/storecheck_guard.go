@@ -13,9 +13,9 @@ import (
 // retryInterval also lets the uploads that waited for a check share its outcome.
 const retryInterval = time.Second
 
-// StoreGuard wraps a store that could not be checked at startup. Put runs the check, and fails until it has
+// storeGuard wraps a store that could not be checked at startup. Put runs the check, and fails until it has
 // passed once. Other calls go through, so that a node can read from a full store and delete in it.
-func StoreGuard(store objectstore.Store, log *slog.Logger) objectstore.Store {
+func storeGuard(store objectstore.Store, log *slog.Logger) objectstore.Store {
 	return &guard{Store: store, check: newCheck(store, log)}
 }
 

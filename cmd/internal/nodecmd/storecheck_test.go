@@ -47,7 +47,7 @@ func TestListingsMayBeStaleButNotIncomplete(t *testing.T) {
 				}
 				return found, nil
 			}}
-			if err := CheckStore(store, quiet); !errors.Is(err, c.want) {
+			if err := checkStore(store, quiet); !errors.Is(err, c.want) {
 				t.Errorf("%s: got %v, want %v", name, err, c.want)
 			}
 			if left, _ := store.Store.List("", "", 1); len(left) > 0 {
@@ -77,7 +77,7 @@ func (s *slowKeys) Delete(key string) error {
 
 func TestAStoreMayLimitTheWritesOfAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if err := CheckStore(&slowKeys{Store: simstore.New()}, quiet); err != nil {
+		if err := checkStore(&slowKeys{Store: simstore.New()}, quiet); err != nil {
 			t.Error(err)
 		}
 	})
@@ -86,7 +86,7 @@ func TestAStoreMayLimitTheWritesOfAKey(t *testing.T) {
 func TestGuardRefusesUploadsUntilTheCheckPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &faulty{Store: simstore.New()}
-		guarded := StoreGuard(store, quiet)
+		guarded := storeGuard(store, quiet)
 		put := func(key string, listErr error) error {
 			store.change = func(_ string, found []objectstore.Info) ([]objectstore.Info, error) { return found, listErr }
 			<-time.After(retryInterval)

@@ -20,9 +20,9 @@ func FormatID(staging *model.Topic, id model.Offset) string {
 	return fmt.Sprintf("%d-%d-%d", staging.ID, restores, id)
 }
 
-// ParseID returns the offset in an ID, and whether the text has the form of one. The ID belongs to
+// parseID returns the offset in an ID, and whether the text has the form of one. The ID belongs to
 // a staging topic if FormatID returns the same text.
-func ParseID(text string) (id model.Offset, ok bool) {
+func parseID(text string) (id model.Offset, ok bool) {
 	parts := strings.SplitN(text, "-", 3)
 	for _, part := range parts {
 		n, err := strconv.ParseUint(part, 10, 64)

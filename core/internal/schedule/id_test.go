@@ -11,7 +11,7 @@ func TestOffsetThatARestoreLostGetsANewID(t *testing.T) {
 	staging := &model.Topic{ID: 7, RestoredEnds: []model.Offset{5, 3, 9}}
 	for offset, want := range map[model.Offset]string{2: "7-0-2", 3: "7-2-3", 8: "7-2-8", 9: "7-3-9"} {
 		got := FormatID(staging, offset)
-		if parsed, ok := ParseID(got); got != want || !ok || parsed != offset {
+		if parsed, ok := parseID(got); got != want || !ok || parsed != offset {
 			t.Errorf("offset %d has the ID %s, which names offset %d; want %s", offset, got, parsed, want)
 		}
 	}
@@ -19,7 +19,7 @@ func TestOffsetThatARestoreLostGetsANewID(t *testing.T) {
 
 func TestMalformedIDsAreRefused(t *testing.T) {
 	for _, text := range []string{"", "1", "1-2", "1-2-", "1-2-3-4", "a-2-3", "1-2--3"} {
-		if _, ok := ParseID(text); ok {
+		if _, ok := parseID(text); ok {
 			t.Errorf("%q counts as an ID", text)
 		}
 	}

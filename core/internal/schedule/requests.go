@@ -62,7 +62,7 @@ func Cancel(h RequestHost, c *call.CancelScheduled) {
 	findStaging(h, c.Topic, func(staging *model.Topic) {
 		req := &call.Transfer{}
 		for _, text := range c.IDs {
-			id, ok := ParseID(text)
+			id, ok := parseID(text)
 			if !ok {
 				h.Reply(nil, model.Invalid("ids", "%.40q is not the ID of a scheduled message", text))
 				return

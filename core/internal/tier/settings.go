@@ -8,8 +8,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// DefaultLocalRetention applies to topics that are created after tiering was enabled.
-const DefaultLocalRetention = 24 * time.Hour
+// defaultLocalRetention applies to topics that are created after tiering was enabled.
+const defaultLocalRetention = 24 * time.Hour
 
 // ErrNotConfigured is the problem of a node that was started without a store.
 var ErrNotConfigured = errors.New("the node has no object store; start every node with --object-store URL")
@@ -62,5 +62,5 @@ func ownLocalRetention(c model.Catalog, t *model.Topic) time.Duration {
 	case t.ID < settings.FirstTopic:
 		return 0
 	}
-	return min(DefaultLocalRetention, t.Retention())
+	return min(defaultLocalRetention, t.Retention())
 }

@@ -12,18 +12,18 @@ import (
 
 // The names of the assignors.
 const (
-	AssignmentUniform = "uniform"
-	AssignmentRange   = "range"
+	assignmentUniform = "uniform"
+	assignmentRange   = "range"
 )
 
-// Subscriber is an assignor's view of a member.
-type Subscriber struct {
+// subscriber is an assignor's view of a member.
+type subscriber struct {
 	ID, Instance string
 	Topics       []*model.Topic     // by ID
 	Target       []call.PartitionID // its previous one
 }
 
-func (s *Subscriber) topic(id model.TopicID) *model.Topic {
+func (s *subscriber) topic(id model.TopicID) *model.Topic {
 	i, found := slices.BinarySearchFunc(s.Topics, id,
 		func(t *model.Topic, id model.TopicID) int { return cmp.Compare(t.ID, id) })
 	if !found {
@@ -32,22 +32,22 @@ func (s *Subscriber) topic(id model.TopicID) *model.Topic {
 	return s.Topics[i]
 }
 
-// Assignor returns the sorted target of each member.
-type Assignor func(members []Subscriber) [][]call.PartitionID
+// assignor returns the sorted target of each member.
+type assignor func(members []subscriber) [][]call.PartitionID
 
-// AssignorNamed returns an assignor, or nil.
-func AssignorNamed(name string) Assignor {
+// assignorNamed returns an assignor, or nil.
+func assignorNamed(name string) assignor {
 	switch name {
-	case AssignmentUniform:
+	case assignmentUniform:
 		return assignUniform
-	case AssignmentRange:
+	case assignmentRange:
 		return assignRanges
 	}
 	return nil
 }
 
-// TopicsOf returns the topics to which any member subscribes, by ID.
-func TopicsOf(members []Subscriber) []*model.Topic {
+// topicsOf returns the topics to which any member subscribes, by ID.
+func topicsOf(members []subscriber) []*model.Topic {
 	all := map[model.TopicID]*model.Topic{}
 	for _, m := range members {
 		for _, t := range m.Topics {
@@ -63,14 +63,14 @@ func TopicsOf(members []Subscriber) []*model.Topic {
 
 // assignRanges gives each subscriber of a topic consecutive partitions. Topics with the same subscribers and partition
 // count are divided alike.
-func assignRanges(members []Subscriber) [][]call.PartitionID {
+func assignRanges(members []subscriber) [][]call.PartitionID {
 	order := make([]int, len(members))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return compareForRanges(&members[a], &members[b]) })
 	targets := make([][]call.PartitionID, len(members))
-	for _, t := range TopicsOf(members) {
+	for _, t := range topicsOf(members) {
 		subscribers := slices.DeleteFunc(slices.Clone(order), func(i int) bool { return members[i].topic(t.ID) == nil })
 		next := model.Partition(0)
 		for rank, i := range subscribers {
@@ -88,7 +88,7 @@ func assignRanges(members []Subscriber) [][]call.PartitionID {
 }
 
 // compareForRanges puts static members first, in an order that their restarts do not change.
-func compareForRanges(a, b *Subscriber) int {
+func compareForRanges(a, b *subscriber) int {
 	switch {
 	case a.Instance != "" && b.Instance == "":
 		return -1
@@ -100,7 +100,7 @@ func compareForRanges(a, b *Subscriber) int {
 
 // assignUniform evens out the members' partition counts, and moves only the partitions that this requires.
 // In the end, no member has a partition that a subscriber with at least two fewer could take.
-func assignUniform(members []Subscriber) [][]call.PartitionID {
+func assignUniform(members []subscriber) [][]call.PartitionID {
 	b := balancer{members: members, targets: make([][]call.PartitionID, len(members))}
 	kept := map[call.PartitionID]bool{}
 	for i := range members {
@@ -112,7 +112,7 @@ func assignUniform(members []Subscriber) [][]call.PartitionID {
 			}
 		}
 	}
-	for _, t := range TopicsOf(members) {
+	for _, t := range topicsOf(members) {
 		for number := range t.Partitions {
 			if p := (call.PartitionID{Topic: t.ID, Partition: model.Partition(number)}); !kept[p] {
 				i := b.leastLoaded(t.ID)
@@ -130,7 +130,7 @@ func assignUniform(members []Subscriber) [][]call.PartitionID {
 }
 
 type balancer struct {
-	members []Subscriber
+	members []subscriber
 	targets [][]call.PartitionID // the partitions that a member has had longest come first
 }
 

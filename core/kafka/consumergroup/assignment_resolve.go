@@ -40,27 +40,27 @@ const maxPatternSize = 4096
 
 const maxUnicodeClasses = 16
 
-// TopicSubscription is what a member asks to read.
-type TopicSubscription struct {
+// topicSubscription is what a member asks to read.
+type topicSubscription struct {
 	Topics  []string    // sorted
 	Pattern string      // a regular expression that matches whole names; empty: none
 	Viewer  auth.Viewer // limits what Pattern matches
 }
 
 // Equal reports whether two subscriptions are the same.
-func (s TopicSubscription) Equal(other TopicSubscription) bool {
+func (s topicSubscription) Equal(other topicSubscription) bool {
 	return s.Pattern == other.Pattern && s.Viewer == other.Viewer && slices.Equal(s.Topics, other.Topics)
 }
 
 // Code implements wire.Coder.
-func (s *TopicSubscription) Code(c *wire.Codec) {
+func (s *topicSubscription) Code(c *wire.Codec) {
 	wire.Slice(c, &s.Topics, wire.String[string])
 	wire.String(c, &s.Pattern)
 	s.Viewer.Code(c)
 }
 
-// CheckPattern returns why a regular expression cannot be used, or nil.
-func CheckPattern(pattern string) error {
+// checkPattern returns why a regular expression cannot be used, or nil.
+func checkPattern(pattern string) error {
 	_, err := measurePattern(pattern)
 	return err
 }
@@ -96,9 +96,9 @@ func sizeOf(tree *syntax.Regexp) int {
 	return size * max(1, tree.Min, tree.Max) // the parser limits the product of nested repetitions to 1,000
 }
 
-// PatternResolver finds the topics of one group's subscriptions. It matches each regular expression with each topic
+// patternResolver finds the topics of one group's subscriptions. It matches each regular expression with each topic
 // only once. The zero value is ready.
-type PatternResolver struct{ patterns map[string]*matches }
+type patternResolver struct{ patterns map[string]*matches }
 
 // matches has the topics that a regular expression matches, among those with an ID up to checked.
 type matches struct {
@@ -109,7 +109,7 @@ type matches struct {
 // Resolve returns the topics of each subscription, by ID. Equal subscriptions share their list.
 //
 // It subtracts its work from budget. If that runs out, it returns false and must be called again.
-func (r *PatternResolver) Resolve(catalog call.Catalog, subscriptions []TopicSubscription, budget *int,
+func (r *patternResolver) Resolve(catalog call.Catalog, subscriptions []topicSubscription, budget *int,
 ) (topics [][]*model.Topic, complete bool) {
 	if !r.matchPatterns(catalog, subscriptions, budget) {
 		return nil, false
@@ -127,7 +127,7 @@ func (r *PatternResolver) Resolve(catalog call.Catalog, subscriptions []TopicSub
 }
 
 // matchPatterns also forgets the regular expressions that are no longer used.
-func (r *PatternResolver) matchPatterns(catalog call.Catalog, subscriptions []TopicSubscription, budget *int) (complete bool) {
+func (r *patternResolver) matchPatterns(catalog call.Catalog, subscriptions []topicSubscription, budget *int) (complete bool) {
 	previous := r.patterns
 	r.patterns = map[string]*matches{}
 	complete = true
@@ -177,7 +177,7 @@ func (m *matches) update(catalog call.Catalog, pattern string, budget *int) (com
 	return true
 }
 
-func (r *PatternResolver) topicsOf(catalog call.Catalog, s TopicSubscription) (topics []*model.Topic) {
+func (r *patternResolver) topicsOf(catalog call.Catalog, s topicSubscription) (topics []*model.Topic) {
 	for _, name := range s.Topics {
 		if t, exists := catalog.Topic(name); exists {
 			topics = append(topics, t)
@@ -198,8 +198,8 @@ func (r *PatternResolver) topicsOf(catalog call.Catalog, s TopicSubscription) (t
 
 func compareTopics(a, b *model.Topic) int { return cmp.Compare(a.ID, b.ID) }
 
-// Fingerprint returns a number that changes if a member's topics or their partition counts do.
-func Fingerprint(topics [][]*model.Topic) uint64 {
+// fingerprint returns a number that changes if a member's topics or their partition counts do.
+func fingerprint(topics [][]*model.Topic) uint64 {
 	digest := xxhash.New()
 	var encoded []byte
 	for _, list := range topics {

@@ -25,7 +25,7 @@ func drawTopics(t *rapid.T) (topics []*model.Topic) {
 }
 
 // reassign gives the members their next targets, checks that those are complete, and counts the partitions that move.
-func reassign(t *rapid.T, assign Assignor, members []Subscriber) (moved int) {
+func reassign(t *rapid.T, assign assignor, members []subscriber) (moved int) {
 	owners := map[call.PartitionID]int{}
 	for i, target := range assign(members) {
 		for _, p := range target {
@@ -37,7 +37,7 @@ func reassign(t *rapid.T, assign Assignor, members []Subscriber) (moved int) {
 		moved += len(slices.DeleteFunc(members[i].Target, func(p call.PartitionID) bool { return contains(target, p) }))
 		members[i].Target = target
 	}
-	for _, topic := range TopicsOf(members) {
+	for _, topic := range topicsOf(members) {
 		for number := range topic.Partitions {
 			if p := (call.PartitionID{Topic: topic.ID, Partition: model.Partition(number)}); owners[p] != 1 {
 				t.Fatalf("%v has %d owners", p, owners[p])
@@ -53,7 +53,7 @@ func TestUniformMovesOnlyWhatANewMemberNeeds(t *testing.T) {
 		for _, topic := range topics {
 			total += len(topic.Partitions)
 		}
-		members := []Subscriber{{Topics: topics}}
+		members := []subscriber{{Topics: topics}}
 		reassign(t, assignUniform, members)
 		for range 8 {
 			want := 0 // a departure moves no partition of the others
@@ -61,7 +61,7 @@ func TestUniformMovesOnlyWhatANewMemberNeeds(t *testing.T) {
 				at := rapid.IntRange(0, len(members)-1).Draw(t, "member")
 				members = slices.Delete(members, at, at+1)
 			} else {
-				members = append(members, Subscriber{Topics: topics})
+				members = append(members, subscriber{Topics: topics})
 				want = total / len(members)
 			}
 			if moved := reassign(t, assignUniform, members); moved != want {
@@ -74,7 +74,7 @@ func TestUniformMovesOnlyWhatANewMemberNeeds(t *testing.T) {
 func TestAssignorsWithDifferentSubscriptions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		topics := drawTopics(t)
-		members := make([]Subscriber, rapid.IntRange(1, 6).Draw(t, "members"))
+		members := make([]subscriber, rapid.IntRange(1, 6).Draw(t, "members"))
 		for range 3 {
 			for i := range members {
 				skips := func(*model.Topic) bool { return rapid.Bool().Draw(t, "skips") }
@@ -96,7 +96,7 @@ func TestAssignorsWithDifferentSubscriptions(t *testing.T) {
 
 func TestRangesAreAlikeAndStaticMembersComeFirst(t *testing.T) {
 	topics := []*model.Topic{topicWith(1, 4), topicWith(2, 4)}
-	got := assignRanges([]Subscriber{{ID: "b", Topics: topics}, {ID: "a", Topics: topics},
+	got := assignRanges([]subscriber{{ID: "b", Topics: topics}, {ID: "a", Topics: topics},
 		{ID: "z", Instance: "i", Topics: topics}})
 	if want := "[[{1 3} {2 3}] [{1 2} {2 2}] [{1 0} {1 1} {2 0} {2 1}]]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %v", got, want)
@@ -108,10 +108,10 @@ func TestAPatternMatchesWholeNamesInSteps(t *testing.T) {
 	for id := 1; id <= 30; id++ {
 		catalog.PutTopic(topicWith(id, 1))
 	}
-	var r PatternResolver
+	var r patternResolver
 	resolve := func() (names []string, steps int) {
 		for steps = 1; ; steps++ {
-			topics, complete := r.Resolve(catalog, []TopicSubscription{{Pattern: "t1|t1[05]|3", Topics: []string{"t1", "t2"}}},
+			topics, complete := r.Resolve(catalog, []topicSubscription{{Pattern: "t1|t1[05]|3", Topics: []string{"t1", "t2"}}},
 				new(100))
 			for i := 0; complete && i < len(topics[0]); i++ {
 				names = append(names, topics[0][i].Name)
@@ -134,7 +134,7 @@ func TestCostlyPatternsAreRefused(t *testing.T) {
 	for pattern, isValid := range map[string]bool{"": true, `orders\..*`: true, "(": false, "a(?=b)": false,
 		`\pL+`: true, strings.Repeat(`\PL`, maxUnicodeClasses+1): false, `(?i)[B-\x{1E942}]`: false, "[a-é]": false,
 		"(.*a){1000}(.*b){1000}": false, strings.Repeat("a", maxPatternSize+1): false} {
-		if err := CheckPattern(pattern); (err == nil) != isValid {
+		if err := checkPattern(pattern); (err == nil) != isValid {
 			t.Errorf("%.30q: got %v", pattern, err)
 		}
 	}

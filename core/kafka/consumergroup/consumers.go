@@ -18,7 +18,7 @@ import (
 //	Stable -------------------> Assigning ----------------> Reconciling ----------------> Stable
 //
 // The first step raises the group's epoch, which is its Generation, and the second sets the assignment's epoch to that.
-// A change of the topics takes both steps at once. AssignedMember has the third.
+// A change of the topics takes both steps at once. assignedMember has the third.
 
 // maxPatterns bounds the distinct regular expressions of a group, for each of which the leader keeps its matches.
 const maxPatterns = 32
@@ -126,21 +126,21 @@ func (g *consumerGroup) afterHeartbeat(req *call.ConsumerHeartbeat) (old, next *
 	}
 	next = g.successor(old, req.Member)
 	c := next.consumer
-	report := MemberHoldings{Given: req.HasOwned || req.Share,
+	report := memberHoldings{Given: req.HasOwned || req.Share,
 		Owned: slices.SortedFunc(slices.Values(req.Owned), call.PartitionID.Compare)}
 	switch {
 	case req.Generation == call.StaticLeaveEpoch:
-		c.Suspend()
+		c.suspend()
 		return old, next, nil
 	case req.Generation == call.JoinEpoch:
 		next.instance, next.protocols = req.Instance, nil
-		c.subscription, c.assignor = TopicSubscription{}, ""
+		c.subscription, c.assignor = topicSubscription{}, ""
 	case !c.Accepts(req.Generation, report):
 		return nil, nil, refuse(call.ReasonFencedEpoch, "member %q has epoch %d, not %d; it must give up its partitions "+
 			"and join again", req.Member, c.Epoch, req.Generation)
 	}
 	next.update(req)
-	c.Reconcile(g.assignmentEpoch, report, g.holders(old))
+	c.reconcile(g.assignmentEpoch, report, g.holders(old))
 	if old == nil || c.Epoch != old.consumer.Epoch {
 		c.Previous = req.Generation
 	}
@@ -182,11 +182,11 @@ func (m *member) update(req *call.ConsumerHeartbeat) {
 }
 
 // holders returns the partitions of all members but one, which may be nil.
-func (g *consumerGroup) holders(except *member) []*AssignedMember {
-	holders := make([]*AssignedMember, 0, len(g.members))
+func (g *consumerGroup) holders(except *member) []*assignedMember {
+	holders := make([]*assignedMember, 0, len(g.members))
 	for _, m := range g.members {
 		if m != except {
-			holders = append(holders, &m.consumer.AssignedMember)
+			holders = append(holders, &m.consumer.assignedMember)
 		}
 	}
 	return holders
@@ -232,13 +232,13 @@ func (g *consumerGroup) preferredAssignor() string {
 	}
 	switch {
 	case g.Type == call.GroupShare:
-		return ShareAssignor
+		return shareAssignor
 	case len(g.members) == 0:
 		return ""
-	case votes[AssignmentRange] > votes[AssignmentUniform]:
-		return AssignmentRange
+	case votes[assignmentRange] > votes[assignmentUniform]:
+		return assignmentRange
 	}
-	return AssignmentUniform
+	return assignmentUniform
 }
 
 // updateState derives the state from the members.
@@ -270,7 +270,7 @@ func (g *consumerGroup) summary() call.GroupSummary {
 }
 
 func (g *consumerGroup) isReconciling(m *member) bool {
-	return !m.consumer.HasReached(g.assignmentEpoch)
+	return !m.consumer.hasReached(g.assignmentEpoch)
 }
 
 // checkEpoch checks a commit to a group of the consumer type. A member's epoch can rise while its commit is on the

@@ -11,8 +11,8 @@ import (
 
 // consumerState is the state that each member has in a group of the consumer type, whichever protocol it speaks.
 type consumerState struct {
-	AssignedMember
-	subscription   TopicSubscription
+	assignedMember
+	subscription   topicSubscription
 	assignor, rack string
 	admitted       uint64 // the round in which its ID entered, so that an eviction spares a later member with that ID
 	revision       uint64 // see call.ConsumerAssignment.Confirm
@@ -147,7 +147,7 @@ func (g *consumerGroup) consumersProblem() string {
 	isAssigned := map[call.PartitionID]bool{}
 	for _, m := range g.members {
 		c := m.consumer
-		if !slices.IsSortedFunc(c.Held, CompareHoldings) ||
+		if !slices.IsSortedFunc(c.Held, compareHoldings) ||
 			!slices.IsSortedFunc(c.Target, call.PartitionID.Compare) {
 			return "a member's partitions are out of order"
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/tools/fixtures"
 )
 
-// recordedSnapshot decodes a snapshot. The releases called its AssignedMember a Member.
+// recordedSnapshot decodes a snapshot. The releases called its assignedMember a Member.
 func recordedSnapshot(data []byte) (any, []byte, error) {
 	value, encoded, err := fixtures.Wire[state](data)
 	recorded := func(path, value string) (string, string) {

@@ -42,9 +42,9 @@ func (g *consumerGroup) joinMixed(req *call.JoinGroup, l limits) *model.Error {
 	next.protocols = req.Protocols
 	next.due = 0
 	c := next.consumer
-	c.subscription, c.assignor = TopicSubscription{Topics: slices.Compact(topics)}, ""
+	c.subscription, c.assignor = topicSubscription{Topics: slices.Compact(topics)}, ""
 	owned := identify(claimedPartitions(metadata), g.topics)
-	c.Reconcile(g.assignmentEpoch, MemberHoldings{Given: true, Owned: owned}, g.holders(old))
+	c.reconcile(g.assignmentEpoch, memberHoldings{Given: true, Owned: owned}, g.holders(old))
 	if c.isAway() { // it claims what its predecessor had to give up
 		c.Epoch = g.assignmentEpoch
 	}
@@ -160,7 +160,7 @@ func (g *consumerGroup) convertToConsumers(topics []namedTopic) *model.Error {
 
 // classicHoldings returns the partitions that each member of a classic group may be reading: its assignment, and what
 // it has claimed in its last join if that is nobody's. A partition that several members may have is revoked from all.
-func (g *consumerGroup) classicHoldings() [][]Holding {
+func (g *consumerGroup) classicHoldings() [][]holding {
 	partitions := make([][]call.PartitionID, len(g.members))
 	assignees, holders := map[call.PartitionID]int{}, map[call.PartitionID]int{}
 	for i, m := range g.members {
@@ -178,12 +178,12 @@ func (g *consumerGroup) classicHoldings() [][]Holding {
 			holders[p]++
 		}
 	}
-	holdings := make([][]Holding, len(g.members))
+	holdings := make([][]holding, len(g.members))
 	for i := range partitions {
 		for _, p := range partitions[i] {
-			holdings[i] = append(holdings[i], Holding{PartitionID: p, Since: g.Generation, Revoking: holders[p] > 1})
+			holdings[i] = append(holdings[i], holding{PartitionID: p, Since: g.Generation, Revoking: holders[p] > 1})
 		}
-		slices.SortFunc(holdings[i], CompareHoldings)
+		slices.SortFunc(holdings[i], compareHoldings)
 	}
 	return holdings
 }

@@ -14,13 +14,13 @@ import (
 
 const (
 	shareProtocol = "share"
-	// ShareAssignor names the only way in which a share group assigns partitions.
-	ShareAssignor = "all"
+	// shareAssignor names the only way in which a share group assigns partitions.
+	shareAssignor = "all"
 )
 
 // EmptyShareGroup returns the summary of a share group that has only its subscriptions, as after a restore.
 func EmptyShareGroup(name string) call.GroupSummary {
-	return call.GroupSummary{Name: name, Type: call.GroupShare, ProtocolType: shareProtocol, Protocol: ShareAssignor}
+	return call.GroupSummary{Name: name, Type: call.GroupShare, ProtocolType: shareProtocol, Protocol: shareAssignor}
 }
 
 // NotAConsumerGroup is the error for a consumer group's request that names a share group.

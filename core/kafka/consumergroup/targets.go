@@ -50,7 +50,7 @@ func codePlan(c *wire.Codec, v **plan) {
 
 // planner is the leader's memory of a group's plans.
 type planner struct {
-	resolver PatternResolver
+	resolver patternResolver
 	checked  uint64 // the version of the definitions for which the assignment was last found to be current
 	retryAt  model.Mono
 	refusal  *model.Error // of the last plan
@@ -60,7 +60,7 @@ type planner struct {
 func (p *planner) record(now model.Mono, refusal *model.Error) {
 	p.checked, p.retryAt, p.refusal = 0, 0, refusal
 	if refusal != nil {
-		p.resolver = PatternResolver{} // no room accounts for its matches
+		p.resolver = patternResolver{} // no room accounts for its matches
 		p.retryAt = now.Add(refusalRetry)
 	}
 }
@@ -87,7 +87,7 @@ func (m *Machine) proposePlan(h group.Host, g *consumerGroup, budget *int) {
 	if *budget <= 0 {
 		return
 	}
-	subscriptions := make([]TopicSubscription, len(g.members))
+	subscriptions := make([]topicSubscription, len(g.members))
 	for i, mb := range g.members {
 		subscriptions[i] = mb.consumer.subscription
 	}
@@ -95,7 +95,7 @@ func (m *Machine) proposePlan(h group.Host, g *consumerGroup, budget *int) {
 	if !complete {
 		return
 	}
-	if g.State != call.GroupAssigning && Fingerprint(topics) == g.fingerprint {
+	if g.State != call.GroupAssigning && fingerprint(topics) == g.fingerprint {
 		p.checked, p.refusal = catalog.DefinitionsVersion(), nil
 		return
 	}
@@ -113,13 +113,13 @@ func (m *Machine) proposePlan(h group.Host, g *consumerGroup, budget *int) {
 }
 
 func (g *consumerGroup) computePlan(topics [][]*model.Topic, budget *int) *plan {
-	subscribers := make([]Subscriber, len(g.members))
+	subscribers := make([]subscriber, len(g.members))
 	for i, m := range g.members {
-		subscribers[i] = Subscriber{ID: m.id, Instance: m.instance, Topics: topics[i], Target: m.consumer.Target}
+		subscribers[i] = subscriber{ID: m.id, Instance: m.instance, Topics: topics[i], Target: m.consumer.Target}
 	}
-	assign := AssignorNamed(g.Protocol)
-	p := &plan{epoch: g.Generation, fingerprint: Fingerprint(topics), targets: assign(subscribers)}
-	for _, t := range TopicsOf(subscribers) {
+	assign := assignorNamed(g.Protocol)
+	p := &plan{epoch: g.Generation, fingerprint: fingerprint(topics), targets: assign(subscribers)}
+	for _, t := range topicsOf(subscribers) {
 		p.topics = append(p.topics, namedTopic{t.ID, t.Name})
 		*budget -= len(t.Partitions) * (stepsPerPartition + len(g.members))
 	}

@@ -90,10 +90,10 @@ func validateHeartbeat(req *call.ConsumerHeartbeat) *model.Error {
 		return model.Invalid("subscription", "must have topics or a regular expression in a join")
 	case max(len(req.ClientID), len(req.Host), len(req.Rack)) > maxIDBytes:
 		return model.Invalid("client_id", "and the rack must have at most %d bytes", maxIDBytes)
-	case req.Assignor != "" && AssignorNamed(req.Assignor) == nil:
-		return model.Invalid("assignor", "must be %s or %s", AssignmentUniform, AssignmentRange)
+	case req.Assignor != "" && assignorNamed(req.Assignor) == nil:
+		return model.Invalid("assignor", "must be %s or %s", assignmentUniform, assignmentRange)
 	}
-	if err := CheckPattern(req.Pattern); err != nil {
+	if err := checkPattern(req.Pattern); err != nil {
 		return model.Invalid("pattern", "is not a usable regular expression: %.300s", err.Error())
 	}
 	return nil

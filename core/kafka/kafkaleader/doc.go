@@ -10,7 +10,7 @@
 //
 // Share consumers drop their acknowledgements for a former leader, and with key order the keys of those records then
 // wait until the locks expire. On a topic with such a subscription, a recorded broker that still works therefore
-// proposes its successor itself, once its consumers hold no records. The raft leader waits up to HandoverWait for that.
+// proposes its successor itself, once its consumers hold no records. The raft leader waits up to handoverWait for that.
 //
 // The caller's duties:
 //   - Call Recorder.GroupChanged when a partition changes in the catalog, or the node begins to lead it.

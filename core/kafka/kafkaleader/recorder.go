@@ -21,9 +21,9 @@ const (
 	watchInterval = 250 * time.Millisecond
 )
 
-// HandoverWait outlasts the time that a listener takes to notice another leader and to wait for its share consumers.
+// handoverWait outlasts the time that a listener takes to notice another leader and to wait for its share consumers.
 // A broker without such consumers forwards its requests for that long.
-const HandoverWait = 20 * time.Second
+const handoverWait = 20 * time.Second
 
 // Host is the node.
 type Host interface {
@@ -166,7 +166,7 @@ func (r *Recorder) withoutAwaited(catalog call.Catalog, changes []call.Partition
 		}
 		r.awaited[change.Group] = since
 		r.changed[change.Group] = true
-		if now.Sub(since) >= HandoverWait {
+		if now.Sub(since) >= handoverWait {
 			due = append(due, change)
 		}
 	}

@@ -130,7 +130,7 @@ func TestALeaderWaitsForTheHandoverOfAPartitionWithKeyOrder(t *testing.T) {
 	n, r := start("n1", "n2")
 	n.keyOrdered = true
 	n.leader = "n2"
-	for end := r.Next().Add(HandoverWait); r.Next() < end; {
+	for end := r.Next().Add(handoverWait); r.Next() < end; {
 		n.expect(t, r, "")
 	}
 	n.expect(t, r, "n1")

@@ -26,8 +26,8 @@ const (
 const (
 	// CycleLength is the number of short-lived clients after which each kind has run once.
 	CycleLength = 17
-	// OrderPartitions is the number of partitions to which a pod publishes.
-	OrderPartitions = 8
+	// orderPartitions is the number of partitions to which a pod publishes.
+	orderPartitions = 8
 	// clientTimeout is how long a client waits for its messages before they count as lost.
 	clientTimeout = time.Minute
 	retryPause    = 100 * time.Millisecond
@@ -93,7 +93,7 @@ func (l *Load) createResources(ctx context.Context, c *client.Client) error {
 		TombstoneRetention: durationpb.New(l.cfg.Lifetime), MaxCompactionLag: durationpb.New(l.cfg.Lifetime)}
 	retention := durationpb.New(l.cfg.Retention)
 	for _, topic := range []*tapedeckv1.CreateTopicRequest{
-		{Name: orders, Partitions: OrderPartitions, RetentionTime: retention},
+		{Name: orders, Partitions: orderPartitions, RetentionTime: retention},
 		{Name: jobs, Partitions: 1, RetentionTime: retention},
 		{Name: deadLetters, Partitions: 1, RetentionTime: retention},
 		{Name: reminders, Partitions: 1, RetentionTime: retention},

@@ -31,7 +31,7 @@ func (t *CostTarget) Bursts() []CostBurst {
 		{"relaxed-json", t.relaxedJSON(t.Token)},
 		{"field-masks", t.fieldMasks},
 		{"configs", t.describeConfigs},
-		{"denied-session", t.DeniedSession(10)},
+		{"denied-session", t.deniedSession(10)},
 	}
 }
 
@@ -121,8 +121,8 @@ func (t *CostTarget) describeConfigs(ctx context.Context, topic string) error {
 	})
 }
 
-// DeniedSession opens a fetch session of 4,000 denied topics, and continues it count times.
-func (t *CostTarget) DeniedSession(count int) func(context.Context, string) error {
+// deniedSession opens a fetch session of 4,000 denied topics, and continues it count times.
+func (t *CostTarget) deniedSession(count int) func(context.Context, string) error {
 	const topics = 4000
 	return func(ctx context.Context, _ string) error {
 		req := &kmsg.FetchRequest{Version: 11, MinBytes: 1, MaxBytes: 1 << 20}

@@ -76,7 +76,7 @@ func (l *Load) produceWithKafka(ctx context.Context, _ *client.Client) error {
 			&kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1})
 		k.check("get a producer ID", producer.ErrorCode)
 		header := kmsg.RecordBatch{ProducerID: producer.ProducerID, ProducerEpoch: producer.ProducerEpoch, FirstTimestamp: 1}
-		produce := kafkatest.Produce(orders, l.random.Int32N(OrderPartitions), kafkatest.Batch(header, nil, record))
+		produce := kafkatest.Produce(orders, l.random.Int32N(orderPartitions), kafkatest.Batch(header, nil, record))
 		for _, topic := range call[*kmsg.ProduceResponse](k, produce).Topics {
 			k.check("produce", topic.Partitions[0].ErrorCode)
 		}
@@ -152,7 +152,7 @@ func (l *Load) report(ctx context.Context, _ *client.Client) error {
 
 // committedOffsets returns a group's offset in each partition of orders, or 0 if it has none.
 func (k *kafkaConn) committedOffsets(group string) []int64 {
-	offsets := make([]int64, OrderPartitions)
+	offsets := make([]int64, orderPartitions)
 	resp := call[*kmsg.OffsetFetchResponse](k, &kmsg.OffsetFetchRequest{Version: 7, Group: group})
 	k.check("fetch offsets", resp.ErrorCode)
 	for _, topic := range resp.Topics {

@@ -225,7 +225,7 @@ func (l *Load) transferLeader(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	nodes := cluster.GetNodes()
-	request := &tapedeckv1.TransferLeaderRequest{Topic: orders, Partition: l.random.Uint32N(OrderPartitions),
+	request := &tapedeckv1.TransferLeaderRequest{Topic: orders, Partition: l.random.Uint32N(orderPartitions),
 		ToNode: nodes[l.random.IntN(len(nodes))].GetId()}
 	// A node that has just restarted must catch up first.
 	return retry(ctx, func() error { return c.TransferLeader(ctx, request) })

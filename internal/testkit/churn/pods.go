@@ -70,14 +70,14 @@ func (l *Load) Publish(ctx context.Context) error {
 }
 
 func (l *Load) publishToAll(ctx context.Context, p *client.Producer) (err error) {
-	results := make(chan error, OrderPartitions)
-	for partition := range uint32(OrderPartitions) {
+	results := make(chan error, orderPartitions)
+	for partition := range uint32(orderPartitions) {
 		err := p.PublishTo(ctx, partition, l.newOrder(), func(_ client.Result, err error) { results <- err })
 		if err != nil {
 			return err
 		}
 	}
-	for range OrderPartitions {
+	for range orderPartitions {
 		err = errors.Join(err, <-results)
 	}
 	return err

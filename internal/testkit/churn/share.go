@@ -43,7 +43,7 @@ func (l *Load) shareOrders(ctx context.Context, group string, handle func(values
 	return l.withKafka(ctx, func(k *kafkaConn) {
 		heartbeat := kafkatest.ShareJoin(group, member, orders)
 		k.check("join", call[*kmsg.ShareGroupHeartbeatResponse](k, heartbeat).ErrorCode)
-		partitions := make([]int32, OrderPartitions)
+		partitions := make([]int32, orderPartitions)
 		for i := range partitions {
 			partitions[i] = int32(i)
 		}

@@ -11,12 +11,12 @@ import (
 const (
 	CompactFromStart = 1 + iota
 	CompactLater     // the policy is set during the faults
-	CompactAtTimes   // the policy changes back and forth, and ends as compaction
+	compactAtTimes   // the policy changes back and forth, and ends as compaction
 )
 
 // Values of LoadFields.Redrive.
 const (
-	RedriveToAll = 1 + iota
+	redriveToAll = 1 + iota
 	RedriveOnlyFailed
 )
 
@@ -29,7 +29,7 @@ const (
 
 // Values of LoadFields.Secured.
 const (
-	SecuredByRules = 1 + iota
+	securedByRules = 1 + iota
 	SecuredWithQuotas
 )
 
@@ -58,7 +58,7 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 		drawRedrive(s, o)
 	}
 	if s.IntN(5) == 0 {
-		l.Secured = random.Pick(s, SecuredByRules, SecuredWithQuotas)
+		l.Secured = random.Pick(s, securedByRules, SecuredWithQuotas)
 	}
 	l.Lookups = random.Pick(s, 0, 0, 0, 0, 1, 2)
 	l.Invalid = random.Pick(s, 0, 0, 0, 10)
@@ -106,14 +106,14 @@ func drawScheduling(s *random.Stream, o *Options) {
 
 func drawCompaction(s *random.Stream, o *Options) {
 	l := &o.Limits
-	o.Load.Compact = random.Pick(s, CompactFromStart, CompactFromStart, CompactLater, CompactAtTimes)
+	o.Load.Compact = random.Pick(s, CompactFromStart, CompactFromStart, CompactLater, compactAtTimes)
 	o.Load.Keys = random.Pick(s, 4, 15, 40)
 	l.CompactionKeys = random.Pick(s, 0, 0, 30)
 	l.CompactionRate = random.Pick(s, 0, 0, 256<<10)
 }
 
 func drawRedrive(s *random.Stream, o *Options) {
-	o.Load.Redrive = random.Pick(s, RedriveToAll, RedriveOnlyFailed)
+	o.Load.Redrive = random.Pick(s, redriveToAll, RedriveOnlyFailed)
 	hasDeadLetters := slices.ContainsFunc(o.Work, func(w WorkOptions) bool { return w.Attempts > 0 })
 	if !hasDeadLetters {
 		o.Work = append(o.Work, WorkOptions{Shared: true, Attempts: 1, Poison: 3, Workers: 1, Consumers: 1})

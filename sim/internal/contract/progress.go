@@ -37,7 +37,7 @@ const (
 type progressRun struct {
 	*cluster
 	plan    progressPlan
-	monitor *ProgressMonitor
+	monitor *progressMonitor
 	// With streams of their own, the events and the traffic stay the same when the product makes other requests.
 	events, traffic, failovers *random.Stream
 
@@ -112,7 +112,7 @@ func (c *cluster) startProgressRun(plan progressPlan) *progressRun {
 
 	r := &progressRun{cluster: c, plan: plan, publishedTo: c.Loop.Now, events: c.Stream("progress events"),
 		traffic: c.Stream("progress traffic"), failovers: c.Stream("progress failovers")}
-	r.monitor = NewProgressMonitor(ProgressConfig{
+	r.monitor = newProgressMonitor(progressConfig{
 		Settings: plan.settings,
 		Now:      func() time.Duration { return c.Loop.Now },
 		Owner: func(p model.Partition) model.MemberID {
@@ -139,16 +139,16 @@ func (c *cluster) startProgressRun(plan progressPlan) *progressRun {
 
 // finishRun waits until a stall that the last event has caused would be a violation.
 func (r *progressRun) finishRun() {
-	for (r.monitor.InOutage() || r.monitor.IsPaused()) && r.Loop.Ran < maxEvents {
+	for (r.monitor.inOutage() || r.monitor.isPaused()) && r.Loop.Ran < maxEvents {
 		r.observe(tick)
 	}
-	deadline := MaxWait
+	deadline := maxWait
 	if r.plan.settings.CircuitBreaker == model.On {
-		deadline = MaxWaitWithBreaker
+		deadline = maxWaitWithBreaker
 	}
 	r.observe(deadline + 2*slack)
 
-	const checksPerDeadline = int(MaxWait / tick)
+	const checksPerDeadline = int(maxWait / tick)
 	if r.monitor.Coverage.Backlog >= checksPerDeadline {
 		r.Probe("progress checked with waiting work")
 	}
@@ -175,7 +175,7 @@ func (r *progressRun) observe(d time.Duration) {
 		if r.resumeAt != 0 && r.Loop.Now >= r.resumeAt {
 			r.resume()
 		}
-		if r.monitor.InOutage() {
+		if r.monitor.inOutage() {
 			r.observeOutage()
 		}
 	}
@@ -185,14 +185,14 @@ func (r *progressRun) observeOutage() {
 	hasBreaker := r.plan.settings.CircuitBreaker == model.On
 	switch {
 	case r.Loop.Now >= r.outageEnd:
-		r.monitor.EndOutage()
+		r.monitor.endOutage()
 	case hasBreaker && r.subscription().Description.Health.Breaker.State == call.BreakerOpen:
-		r.monitor.BreakerIsOpen()
+		r.monitor.breakerIsOpen()
 	}
 }
 
 func (r *progressRun) addWorker() {
-	cfg := ProgressMemberConfig{ID: model.MemberID(fmt.Sprint("worker-", len(r.all)+1)), Handlers: r.plan.handlers,
+	cfg := progressMemberConfig{ID: model.MemberID(fmt.Sprint("worker-", len(r.all)+1)), Handlers: r.plan.handlers,
 		MaxBatch: r.plan.maxBatch}
 	slowdown := 1
 	if r.plan.hasUnequal {
@@ -259,7 +259,7 @@ func (r *progressRun) publishAll(n int, isBad func() bool) {
 
 // publishKeys publishes one message for each key. No node fails meanwhile, so their offsets are known in advance.
 func (r *progressRun) publishKeys(p model.Partition, keys []string, isBad func() bool) {
-	var last *ProgressMessage
+	var last *progressMessage
 	messages := r.keyed(len(keys), func(i int) string {
 		last = r.monitor.Publish(p, keys[i], isBad())
 		return keys[i]
@@ -281,7 +281,7 @@ func (r *progressRun) readDeadLetters() {
 		r.require(err == nil, "fetching %s: %v", topic, err)
 		for _, letter := range letters {
 			origin, cause := originOf(letter)
-			r.monitor.DeadLetter(r.monitor.Message(origin.Partition, origin.Offset), cause)
+			r.monitor.deadLetter(r.monitor.Message(origin.Partition, origin.Offset), cause)
 		}
 	}
 }

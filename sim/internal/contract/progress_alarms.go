@@ -14,9 +14,9 @@ import (
 
 // The names of the invariants.
 const (
-	TroubleIsAlarm   = "stopped or lost work is an alarm"
-	HealthyIsNoAlarm = "a healthy subscription has no alarm"
-	BlameIsTrue      = "a blamed message is the cause"
+	troubleIsAlarm   = "stopped or lost work is an alarm"
+	healthyIsNoAlarm = "a healthy subscription has no alarm"
+	blameIsTrue      = "a blamed message is the cause"
 )
 
 const (
@@ -31,12 +31,12 @@ const (
 	lostPercent = 10
 )
 
-// ProgressVerdict is what a diagnosis says.
-type ProgressVerdict struct {
+// progressVerdict is what a diagnosis says.
+type progressVerdict struct {
 	Alarm  bool
 	IsHung bool
 	// Blamed is the message that it calls the cause, or nil.
-	Blamed       *ProgressMessage
+	Blamed       *progressMessage
 	SuggestsSkip bool
 	Text         string
 }
@@ -56,14 +56,14 @@ func countBetween(times []time.Duration, from, to time.Duration) int {
 	return end - first
 }
 
-func (m *ProgressMonitor) stuckAfter() time.Duration {
+func (m *progressMonitor) stuckAfter() time.Duration {
 	return cmp.Or(m.cfg.Settings.StuckAfter, model.DefaultStuckAfter)
 }
 
 // recordEnd takes a call that has just ended.
-func (m *ProgressMonitor) recordEnd(c *ProgressCall, outcome ProgressOutcome) {
+func (m *progressMonitor) recordEnd(c *progressCall, outcome progressOutcome) {
 	h, now := &m.history, m.cfg.Now()
-	m.calls = slices.DeleteFunc(m.calls, func(other *ProgressCall) bool { return other == c })
+	m.calls = slices.DeleteFunc(m.calls, func(other *progressCall) bool { return other == c })
 	for _, msg := range c.messages {
 		if now-c.began >= m.stuckAfter()-alarmSlack {
 			h.longCallEndedAt = now
@@ -73,12 +73,12 @@ func (m *ProgressMonitor) recordEnd(c *ProgressCall, outcome ProgressOutcome) {
 			h.failed = append(h.failed, now)
 		}
 		switch outcome {
-		case ProgressSucceeded:
+		case progressSucceeded:
 			h.succeeded = append(h.succeeded, now)
 			h.advancedAt = now
-		case ProgressFailed:
+		case progressFailed:
 			h.failed = append(h.failed, now)
-		case ProgressInterrupted:
+		case progressInterrupted:
 			if c.member.keeps { // it cannot start the call again, so the delivery has failed
 				h.failed = append(h.failed, now)
 			}
@@ -87,34 +87,34 @@ func (m *ProgressMonitor) recordEnd(c *ProgressCall, outcome ProgressOutcome) {
 }
 
 // mayHaveLostLock reports whether a call has outlasted the ack deadline, which only our clients are sure to extend.
-func (m *ProgressMonitor) mayHaveLostLock(c *ProgressCall) bool {
+func (m *progressMonitor) mayHaveLostLock(c *progressCall) bool {
 	lock := m.cfg.Settings.AckDeadline
 	return c.member.keeps && lock > 0 && m.cfg.Now()-c.began >= lock-alarmSlack
 }
 
-// Judge checks a diagnosis that was just read.
-func (m *ProgressMonitor) Judge(v ProgressVerdict) {
+// judge checks a diagnosis that was just read.
+func (m *progressMonitor) judge(v progressVerdict) {
 	if trouble := cmp.Or(m.stoppedWork(), m.lostWork()); trouble != "" && !v.Alarm {
-		m.cfg.Violate(TroubleIsAlarm, "%s, but the diagnosis is no alarm: %s", trouble, v.Text)
+		m.cfg.Violate(troubleIsAlarm, "%s, but the diagnosis is no alarm: %s", trouble, v.Text)
 	}
 	if v.Alarm && m.isHealthy() {
-		m.cfg.Violate(HealthyIsNoAlarm, "no call fails or hangs, and no backlog grows, but the alarm says: %s", v.Text)
+		m.cfg.Violate(healthyIsNoAlarm, "no call fails or hangs, and no backlog grows, but the alarm says: %s", v.Text)
 	}
 	switch {
 	case v.Blamed == nil && v.SuggestsSkip:
-		m.cfg.Violate(BlameIsTrue, "a skip is suggested without a known cause: %s", v.Text)
+		m.cfg.Violate(blameIsTrue, "a skip is suggested without a known cause: %s", v.Text)
 	case v.Blamed == nil:
 	case v.IsHung && !m.hasHung(v.Blamed):
-		m.cfg.Violate(BlameIsTrue, "no call of %v has taken long: %s", v.Blamed, v.Text)
+		m.cfg.Violate(blameIsTrue, "no call of %v has taken long: %s", v.Blamed, v.Text)
 	case !v.IsHung && !v.Blamed.IsBad:
-		m.cfg.Violate(BlameIsTrue, "%v is a good message: %s", v.Blamed, v.Text)
+		m.cfg.Violate(blameIsTrue, "%v is a good message: %s", v.Blamed, v.Text)
 	}
 }
 
-func (m *ProgressMonitor) isRecent(t time.Duration) bool { return t != 0 && m.cfg.Now()-t < alarmSlack }
+func (m *progressMonitor) isRecent(t time.Duration) bool { return t != 0 && m.cfg.Now()-t < alarmSlack }
 
-func (m *ProgressMonitor) hasHung(msg *ProgressMessage) bool {
-	isLong := func(c *ProgressCall) bool {
+func (m *progressMonitor) hasHung(msg *progressMessage) bool {
+	isLong := func(c *progressCall) bool {
 		return slices.Contains(c.messages, msg) && m.cfg.Now()-c.began >= m.stuckAfter()-alarmSlack
 	}
 	// The last report of a member that has crashed holds until its session ends.
@@ -123,11 +123,11 @@ func (m *ProgressMonitor) hasHung(msg *ProgressMessage) bool {
 }
 
 // measuredFor returns how long neither a pause nor a failure of the cluster has interrupted the measurements.
-func (m *ProgressMonitor) measuredFor() time.Duration {
+func (m *progressMonitor) measuredFor() time.Duration {
 	return m.cfg.Now() - max(m.healthyFrom, m.pause.to)
 }
 
-func (m *ProgressMonitor) oldestAge() (age time.Duration) {
+func (m *progressMonitor) oldestAge() (age time.Duration) {
 	for msg := range m.Unsettled {
 		age = max(age, m.cfg.Now()-msg.publishedAt)
 	}
@@ -135,11 +135,11 @@ func (m *ProgressMonitor) oldestAge() (age time.Duration) {
 }
 
 // stoppedWork describes work that has stopped for longer than the stated time, if there is any.
-func (m *ProgressMonitor) stoppedWork() string {
+func (m *progressMonitor) stoppedWork() string {
 	now := m.cfg.Now()
 	for _, c := range m.calls {
 		ranFor := min(now-c.began, m.measuredFor())
-		isReported := !c.member.IsForeign && !c.member.hasLeft && !slices.ContainsFunc(c.messages, (*ProgressMessage).IsSettled)
+		isReported := !c.member.IsForeign && !c.member.hasLeft && !slices.ContainsFunc(c.messages, (*progressMessage).isSettled)
 		// A member reports only its oldest call, so the next one is known a heartbeat after that has ended.
 		if isReported && !m.isRecent(m.history.longCallEndedAt) && ranFor > m.stuckAfter()+alarmSlack {
 			return fmt.Sprintf("the call of %v has been running for %v", c.messages[0], rounded(now-c.began))
@@ -153,7 +153,7 @@ func (m *ProgressMonitor) stoppedWork() string {
 }
 
 // lostWork describes dead letters that have been a large share both lately and more than a minute ago.
-func (m *ProgressMonitor) lostWork() string {
+func (m *progressMonitor) lostWork() string {
 	h, now := &m.history, m.cfg.Now()
 	// The broker counts in steps of ten seconds. So the letters come from the shortest time that it may cover, and the
 	// successes from the longest.
@@ -173,12 +173,12 @@ func (m *ProgressMonitor) lostWork() string {
 }
 
 // isHealthy allows for long jobs, a backlog that drains, members that come and go, pauses, and a few dead letters.
-func (m *ProgressMonitor) isHealthy() bool {
+func (m *progressMonitor) isHealthy() bool {
 	h, now := &m.history, m.cfg.Now()
 	if m.healthyFrom != 0 && now < m.healthyFrom+rateWindow {
 		return false
 	}
-	isLong := func(c *ProgressCall) bool { return now-c.began >= m.stuckAfter()-alarmSlack || m.mayHaveLostLock(c) }
+	isLong := func(c *progressCall) bool { return now-c.began >= m.stuckAfter()-alarmSlack || m.mayHaveLostLock(c) }
 	if m.isRecent(h.longCallEndedAt) || slices.ContainsFunc(m.calls, isLong) {
 		return false
 	}

@@ -22,12 +22,12 @@ func (r *progressRun) judgeDiagnosis() {
 	}
 	r.judgedAt = r.Loop.Now
 	d := diagnosis.Of(r.subscription())
-	verdict := ProgressVerdict{Alarm: d.Alarm, IsHung: d.Cause == diagnosis.Hung, Text: d.Summary + " " + d.Advice,
+	verdict := progressVerdict{Alarm: d.Alarm, IsHung: d.Cause == diagnosis.Hung, Text: d.Summary + " " + d.Advice,
 		SuggestsSkip: strings.Contains(d.Advice, "subscription skip")}
 	if d.MessageIsCause {
 		verdict.Blamed = r.monitor.Message(d.Message.Partition, d.Message.Offset)
 	}
-	r.monitor.Judge(verdict)
+	r.monitor.judge(verdict)
 }
 
 // favorLostMessages breaks the owner of some partitions for long enough that its dead letters must be an alarm.

@@ -111,7 +111,7 @@ func (r *progressRun) publishBursts() {
 }
 
 func (r *progressRun) beginOutage() {
-	if !r.monitor.InOutage() {
+	if !r.monitor.inOutage() {
 		r.monitor.BeginOutage()
 		r.outageEnd = r.Loop.Now + random.Pick(r.events, 3*time.Second, 10*time.Second, 30*time.Second)
 	}
@@ -134,10 +134,10 @@ func (r *progressRun) breakWorkerBriefly() {
 }
 
 func (r *progressRun) pause() {
-	if r.monitor.IsPaused() {
+	if r.monitor.isPaused() {
 		return
 	}
-	lasts := time.Duration(random.Pick(r.events, 1, 4, 5, 6)) * MaxPauseDelay / 2
+	lasts := time.Duration(random.Pick(r.events, 1, 4, 5, 6)) * maxPauseDelay / 2
 	q := &call.PauseSubscription{Subscription: sub, For: lasts}
 	end := r.Loop.Now + lasts
 	if r.events.IntN(2) == 0 {
@@ -172,28 +172,28 @@ func (r *progressRun) skipOldest() {
 			r.failed("the skip", err, model.FailedPrecondition)
 			return
 		}
-		r.monitor.GiveUp(m)
+		r.monitor.giveUp(m)
 		return
 	}
 }
 
 func (r *progressRun) failOver() {
 	leader := r.awaitLeader(r.subscription().Subscription.Coordinator)
-	r.monitor.UnhealthyUntil(r.Loop.Now + failoverTime)
+	r.monitor.unhealthyUntil(r.Loop.Now + failoverTime)
 	if r.failovers.IntN(2) == 0 {
 		r.stopCluster(r.failovers.Between(tick, maxDowntime))
 	} else {
 		r.restart(leader)
 	}
 	r.failedOverAt = r.Loop.Now + failoverTime
-	r.monitor.UnhealthyUntil(max(r.failedOverAt, r.longLeasesEnd))
+	r.monitor.unhealthyUntil(max(r.failedOverAt, r.longLeasesEnd))
 }
 
 // maxDowntime outlasts a few retries of a request, but no session.
 const maxDowntime = 7 * time.Second
 
 func (r *progressRun) stopCluster(downtime time.Duration) {
-	r.monitor.UnhealthyUntil(r.Loop.Now + downtime + failoverTime)
+	r.monitor.unhealthyUntil(r.Loop.Now + downtime + failoverTime)
 	for _, n := range r.Nodes {
 		n.Crash(r.DrawUnsynced(r.rand))
 	}

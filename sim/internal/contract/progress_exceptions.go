@@ -10,11 +10,11 @@ import (
 //
 // A message is startable if order, backoff and a pause allow a handler to start it. While the cluster is healthy:
 //
-//   - A startable message does not wait MaxWait beside a member with an idle handler that may take it. A busy
+//   - A startable message does not wait maxWait beside a member with an idle handler that may take it. A busy
 //     member's buffer is no excuse.
-//   - A member is not idle for MaxWait while there are startable messages, even if each of them waits only briefly.
-//   - With a circuit breaker, both rules apply only to messages that would succeed, and allow MaxWaitWithBreaker.
-//   - No handler starts later than MaxPauseDelay after a pause.
+//   - A member is not idle for maxWait while there are startable messages, even if each of them waits only briefly.
+//   - With a circuit breaker, both rules apply only to messages that would succeed, and allow maxWaitWithBreaker.
+//   - No handler starts later than maxPauseDelay after a pause.
 //   - A bad message fails only a few batches, and takes no good message to the dead letters.
 //   - In shared mode, one broken member does not use up the attempts of a message.
 //   - With a circuit breaker, an outage dead-letters at most ten messages. An open breaker makes at most five calls a
@@ -27,23 +27,23 @@ import (
 //
 // The caller must:
 //
-//  1. Report each message with Publish, before a member can receive it, and its end with GiveUp or DeadLetter.
+//  1. Report each message with Publish, before a member can receive it, and its end with giveUp or deadLetter.
 //  2. Report what each member receives, drops, starts and ends.
 //  3. Report pauses, outages and failures of the cluster.
 //  4. Call Check about once a second.
 //  5. Keep the backlog below the subscription's limits. The monitor does not model them.
 
-// This file has the exceptions of the guarantee, apart from Monitor.UnhealthyUntil. DESIGN.md states each.
+// This file has the exceptions of the guarantee, apart from Monitor.unhealthyUntil. DESIGN.md states each.
 
 // mayTake reports whether an idle handler of a member may take a startable message.
-func (m *ProgressMonitor) mayTake(w *ProgressMember, msg *ProgressMessage) bool {
+func (m *progressMonitor) mayTake(w *progressMember, msg *progressMessage) bool {
 	if m.isOrdered() {
 		owner := m.cfg.Owner(msg.Partition)
-		isOwned := slices.ContainsFunc(m.members, func(other *ProgressMember) bool { return other.ID == owner })
+		isOwned := slices.ContainsFunc(m.members, func(other *progressMember) bool { return other.ID == owner })
 		return owner == w.ID || !isOwned
 	}
 	// Retries wait for a member that is not failing, if there is one. A foreign one that is stopping can look full.
-	isHealthy := func(other *ProgressMember) bool {
+	isHealthy := func(other *progressMember) bool {
 		return !other.isFailing() || (len(other.calls) > 0 && other.streak.counted < failingAfter)
 	}
 	hasHealthy := slices.ContainsFunc(m.members, isHealthy) || slices.ContainsFunc(m.stopping, isHealthy)
@@ -74,15 +74,15 @@ func (m *ProgressMonitor) mayTake(w *ProgressMember, msg *ProgressMessage) bool 
 	// With key order, a batch consumer runs one call per partition. While it fails, retries of the busy partitions can
 	// fill its buffer; it is not healthy then.
 	if w.MaxBatch > 0 && m.cfg.Settings.KeyOrdered {
-		return !w.isFailing() && !slices.ContainsFunc(w.calls, func(c *ProgressCall) bool {
-			return slices.ContainsFunc(c.messages, func(running *ProgressMessage) bool { return running.Partition == msg.Partition })
+		return !w.isFailing() && !slices.ContainsFunc(w.calls, func(c *progressCall) bool {
+			return slices.ContainsFunc(c.messages, func(running *progressMessage) bool { return running.Partition == msg.Partition })
 		})
 	}
 	return true
 }
 
 // hasOtherSucceededLately reports whether a working member may be about to return.
-func (m *ProgressMonitor) hasOtherSucceededLately(w *ProgressMember) bool {
+func (m *progressMonitor) hasOtherSucceededLately(w *progressMember) bool {
 	const returnTime = time.Minute
 	return m.lastAckAt > w.succeededAt+ackDelay && m.cfg.Now() < m.lastAckAt+returnTime
 }
@@ -90,7 +90,7 @@ func (m *ProgressMonitor) hasOtherSucceededLately(w *ProgressMember) bool {
 // failingAfter is the number of failed deliveries in a row after which a member is not healthy.
 const failingAfter = 3
 
-func (w *ProgressMember) isFailing() bool { return w.streak.failures >= failingAfter }
+func (w *progressMember) isFailing() bool { return w.streak.failures >= failingAfter }
 
 // failureStreak describes a member's latest deliveries that have failed.
 type failureStreak struct {
@@ -105,7 +105,7 @@ type failureStreak struct {
 	resumedAt time.Duration
 }
 
-func (s *failureStreak) fail(now, succeededAt time.Duration, msg *ProgressMessage) {
+func (s *failureStreak) fail(now, succeededAt time.Duration, msg *progressMessage) {
 	if s.failures == 0 {
 		s.firstReceivedAt = msg.receivedAt
 	}
@@ -118,7 +118,7 @@ func (s *failureStreak) fail(now, succeededAt time.Duration, msg *ProgressMessag
 	s.resumedAt = 0
 }
 
-func (s *failureStreak) succeed(msg *ProgressMessage, healthyFrom time.Duration) {
+func (s *failureStreak) succeed(msg *progressMessage, healthyFrom time.Duration) {
 	switch {
 	case msg.receivedAt < s.firstReceivedAt:
 	case msg.receivedAt < healthyFrom:
@@ -129,7 +129,7 @@ func (s *failureStreak) succeed(msg *ProgressMessage, healthyFrom time.Duration)
 	}
 }
 
-func (s *failureStreak) start(now time.Duration, msg *ProgressMessage) {
+func (s *failureStreak) start(now time.Duration, msg *progressMessage) {
 	if s.resumedAt == 0 && msg.receivedAt > s.lastFailedAt+ackDelay {
 		s.resumedAt = now
 	}
@@ -141,7 +141,7 @@ func (s *failureStreak) hasEnded(now time.Duration) bool {
 }
 
 // batchAllowance returns the time for which a batch consumer may hold a message for its next batch.
-func batchAllowance(msg *ProgressMessage) time.Duration {
+func batchAllowance(msg *progressMessage) time.Duration {
 	if msg.holder == nil || msg.holder.MaxBatch == 0 {
 		return 0
 	}
@@ -149,7 +149,7 @@ func batchAllowance(msg *ProgressMessage) time.Duration {
 }
 
 // probeAllowance returns the time that a probe's handler may take. The breaker stays open meanwhile.
-func (m *ProgressMonitor) probeAllowance() (longest time.Duration) {
+func (m *progressMonitor) probeAllowance() (longest time.Duration) {
 	if m.failedCalls == 0 {
 		return 0
 	}
@@ -162,10 +162,10 @@ func (m *ProgressMonitor) probeAllowance() (longest time.Duration) {
 }
 
 // batchesShrink is false if the first attempt is also the last, because that has a full batch.
-func (m *ProgressMonitor) batchesShrink() bool { return m.cfg.Settings.MaxAttempts != 1 }
+func (m *progressMonitor) batchesShrink() bool { return m.cfg.Settings.MaxAttempts != 1 }
 
 // isKept reports whether a member that gives nothing back has the message or its key.
-func (m *ProgressMessage) isKept() bool {
+func (m *progressMessage) isKept() bool {
 	if m.holder != nil && m.holder.keeps {
 		return true
 	}
@@ -173,10 +173,10 @@ func (m *ProgressMessage) isKept() bool {
 }
 
 // withoutExceptions removes the startable messages that have no deadline, and restarts their clocks.
-func (m *ProgressMonitor) withoutExceptions(startable []*ProgressMessage) []*ProgressMessage {
+func (m *progressMonitor) withoutExceptions(startable []*progressMessage) []*progressMessage {
 	pools := probePoolsOf(startable)
 	pools.minGoodShare = m.minGoodShareOfUntried()
-	return slices.DeleteFunc(startable, func(msg *ProgressMessage) bool {
+	return slices.DeleteFunc(startable, func(msg *progressMessage) bool {
 		mayLookLikeOutage := m.outage.isOn || msg.IsBad || pools.hide(msg)
 		isExcepted := msg.isKept() || (m.hasBreaker() && mayLookLikeOutage)
 		if isExcepted {
@@ -194,7 +194,7 @@ const (
 )
 
 // minGoodShareOfUntried is lower with slow handlers, because a member runs one probe at a time.
-func (m *ProgressMonitor) minGoodShareOfUntried() int {
+func (m *progressMonitor) minGoodShareOfUntried() int {
 	const fullRateInterval = time.Second / 4
 	interval := max(fullRateInterval, m.longestCall/time.Duration(max(1, len(m.members))))
 	return max(1, int(minGoodShareAtFullRate*fullRateInterval/interval))
@@ -203,13 +203,13 @@ func (m *ProgressMonitor) minGoodShareOfUntried() int {
 // probePools counts the messages from which an open breaker takes its probes.
 type probePools struct {
 	untried, failed pool
-	newestUntried   *ProgressMessage
+	newestUntried   *progressMessage
 	minGoodShare    int // of the untried ones
 }
 
 type pool struct{ good, bad int }
 
-func (p *pool) add(msg *ProgressMessage) {
+func (p *pool) add(msg *progressMessage) {
 	if msg.IsBad {
 		p.bad++
 	} else {
@@ -219,7 +219,7 @@ func (p *pool) add(msg *ProgressMessage) {
 
 func (p *pool) hasFewerGoodThanOneIn(n int) bool { return p.good*n < p.good+p.bad }
 
-func probePoolsOf(startable []*ProgressMessage) (p probePools) {
+func probePoolsOf(startable []*progressMessage) (p probePools) {
 	for _, msg := range startable {
 		if msg.failures > 0 {
 			p.failed.add(msg)
@@ -235,7 +235,7 @@ func probePoolsOf(startable []*ProgressMessage) (p probePools) {
 
 // hide reports whether probes may take long to find a good message. They try the newest untried message, then
 // samples of the untried ones, and only then samples of the failed ones.
-func (p *probePools) hide(msg *ProgressMessage) bool {
+func (p *probePools) hide(msg *progressMessage) bool {
 	if msg.failures > 0 {
 		return p.untried.bad > 0 || p.failed.hasFewerGoodThanOneIn(minGoodShareOfFailed)
 	}

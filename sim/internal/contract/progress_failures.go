@@ -37,25 +37,25 @@ func (o *progressOutage) current() int {
 }
 
 // BeginOutage reports that every call fails from now on.
-func (m *ProgressMonitor) BeginOutage() {
+func (m *progressMonitor) BeginOutage() {
 	m.outage = progressOutage{isOn: true, number: m.outage.number + 1, lastAckAt: m.lastAckAt}
 }
 
-// EndOutage reports that only bad messages fail from now on.
-func (m *ProgressMonitor) EndOutage() { m.outage.isOn = false }
+// endOutage reports that only bad messages fail from now on.
+func (m *progressMonitor) endOutage() { m.outage.isOn = false }
 
-// InOutage reports whether every call fails.
-func (m *ProgressMonitor) InOutage() bool { return m.outage.isOn }
+// inOutage reports whether every call fails.
+func (m *progressMonitor) inOutage() bool { return m.outage.isOn }
 
-// BreakerIsOpen reports that the subscription shows an open breaker during an outage.
-func (m *ProgressMonitor) BreakerIsOpen() {
+// breakerIsOpen reports that the subscription shows an open breaker during an outage.
+func (m *progressMonitor) breakerIsOpen() {
 	if m.outage.openSince == 0 {
 		m.outage.openSince = m.cfg.Now()
 	}
 }
 
 // checkProbeRate ignores the calls for messages that were delivered before the breaker opened.
-func (m *ProgressMonitor) checkProbeRate(c *ProgressCall) {
+func (m *progressMonitor) checkProbeRate(c *progressCall) {
 	o := &m.outage
 	if !o.isOn || o.openSince == 0 || c.messages[0].receivedAt <= o.openSince {
 		return
@@ -65,15 +65,15 @@ func (m *ProgressMonitor) checkProbeRate(c *ProgressCall) {
 	o.probes = slices.DeleteFunc(o.probes, func(t time.Duration) bool { return (at - t).Abs() >= probeWindow })
 	o.probes = append(o.probes, at)
 	if len(o.probes) > maxProbesPerSecond*int(probeWindow/time.Second) {
-		m.cfg.Violate(OutageContained, "the open breaker has made %d calls within %v, the last for %v at %s",
+		m.cfg.Violate(outageContained, "the open breaker has made %d calls within %v, the last for %v at %s",
 			len(o.probes), probeWindow, c.messages[0], c.member.ID)
 	}
 }
 
 // checkFailedBatch charges a failed call with a good message to the bad one that has failed the fewest.
-func (m *ProgressMonitor) checkFailedBatch(c *ProgressCall) {
+func (m *progressMonitor) checkFailedBatch(c *progressCall) {
 	w := c.member
-	hasGood := slices.ContainsFunc(c.messages, func(msg *ProgressMessage) bool { return !msg.IsBad })
+	hasGood := slices.ContainsFunc(c.messages, func(msg *progressMessage) bool { return !msg.IsBad })
 	if !hasGood || m.outage.isOn || !m.batchesShrink() {
 		return
 	}
@@ -81,7 +81,7 @@ func (m *ProgressMonitor) checkFailedBatch(c *ProgressCall) {
 	if m.hasBreaker() && w.streak.calls > rememberedBatches {
 		return
 	}
-	var bad *ProgressMessage
+	var bad *progressMessage
 	for _, msg := range c.messages {
 		// Each member knows only its own failures, and its batches grow again when retries succeed.
 		if msg.batchMember != w || w.retrySucceededAt > msg.lastBatchAt {
@@ -98,14 +98,14 @@ func (m *ProgressMonitor) checkFailedBatch(c *ProgressCall) {
 	}
 	bad.failedBatches++
 	if limit := bits.Len(uint(w.MaxBatch)) + int(m.cfg.Settings.MaxAttempts); bad.failedBatches > limit {
-		m.cfg.Violate(BatchesShrink, "%v has failed %d batches of %s, the last with %d messages", bad, bad.failedBatches,
+		m.cfg.Violate(batchesShrink, "%v has failed %d batches of %s, the last with %d messages", bad, bad.failedBatches,
 			w.ID, len(c.messages))
 	}
 }
 
-// DeadLetter reports a dead letter with its cause, as in the attribute tapedeck.dead-letter.cause.
-func (m *ProgressMonitor) DeadLetter(msg *ProgressMessage, cause string) {
-	m.GiveUp(msg)
+// deadLetter reports a dead letter with its cause, as in the attribute tapedeck.dead-letter.cause.
+func (m *progressMonitor) deadLetter(msg *progressMessage, cause string) {
+	m.giveUp(msg)
 	if cause == "nacked" {
 		m.history.deadLettered = append(m.history.deadLettered, m.cfg.Now())
 	}
@@ -113,34 +113,34 @@ func (m *ProgressMonitor) DeadLetter(msg *ProgressMessage, cause string) {
 	switch {
 	case cause == "skipped":
 	case cause == "circuit-breaker" && !m.hasSuccessor(msg):
-		m.cfg.Violate(OutageContained, "the breaker has dead-lettered %v, for which no message waits", msg)
+		m.cfg.Violate(outageContained, "the breaker has dead-lettered %v, for which no message waits", msg)
 	case last.outage != 0:
 		m.chargeOutage(msg)
 	case msg.IsBad, msg.IsExcused:
 	case cause == "nacked" && msg.failures == 0:
-		m.cfg.Violate(GoodSurvives, "%v was dead-lettered as nacked, but no call of it has failed", msg)
+		m.cfg.Violate(goodSurvives, "%v was dead-lettered as nacked, but no call of it has failed", msg)
 	case cause == "nacked" && !m.hasOtherTrouble && len(m.members) > 1 && !m.isOrdered():
-		m.cfg.Violate(GoodSurvives, "%v was dead-lettered after %d failed calls, all at a broken member beside healthy ones",
+		m.cfg.Violate(goodSurvives, "%v was dead-lettered after %d failed calls, all at a broken member beside healthy ones",
 			msg, msg.failures)
 	case cause == "nacked" && last.messages > 1 && m.batchesShrink():
-		m.cfg.Violate(GoodSurvives, "%v was dead-lettered after %d failed calls, the last with %d messages", msg,
+		m.cfg.Violate(goodSurvives, "%v was dead-lettered after %d failed calls, the last with %d messages", msg,
 			msg.failures, last.messages)
 	}
 }
 
 // hasSuccessor reports whether a later message must follow this one.
-func (m *ProgressMonitor) hasSuccessor(msg *ProgressMessage) bool {
+func (m *progressMonitor) hasSuccessor(msg *progressMessage) bool {
 	later := m.logs[msg.Partition].messages[msg.Offset+1:]
-	return msg.order != nil && slices.ContainsFunc(later, func(other *ProgressMessage) bool { return other.order == msg.order })
+	return msg.order != nil && slices.ContainsFunc(later, func(other *progressMessage) bool { return other.order == msg.order })
 }
 
-func (m *ProgressMonitor) chargeOutage(msg *ProgressMessage) {
+func (m *progressMonitor) chargeOutage(msg *progressMessage) {
 	o := &m.outage
 	if !m.hasBreaker() || msg.lastFailure.outage != o.number || msg.lastFailure.at < o.lastAckAt {
 		return
 	}
 	o.letters++
 	if o.letters > maxOutageLetters {
-		m.cfg.Violate(OutageContained, "%v is dead letter %d of one outage", msg, o.letters)
+		m.cfg.Violate(outageContained, "%v is dead letter %d of one outage", msg, o.letters)
 	}
 }

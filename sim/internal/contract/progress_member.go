@@ -7,8 +7,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// ProgressMemberConfig describes a consumer.
-type ProgressMemberConfig struct {
+// progressMemberConfig describes a consumer.
+type progressMemberConfig struct {
 	ID       model.MemberID
 	Handlers int
 	// MaxBatch is the most messages in one call; 0: it takes no batches.
@@ -19,11 +19,11 @@ type ProgressMemberConfig struct {
 	IsForeign bool
 }
 
-// ProgressMember is a consumer's true state.
-type ProgressMember struct {
-	ProgressMemberConfig
-	monitor          *ProgressMonitor
-	calls            []*ProgressCall
+// progressMember is a consumer's true state.
+type progressMember struct {
+	progressMemberConfig
+	monitor          *progressMonitor
+	calls            []*progressCall
 	hasLeft          bool
 	keeps            bool // it has what it has prefetched, and gives none of it back
 	isBroken         bool
@@ -40,55 +40,55 @@ type ProgressMember struct {
 	starvedSince time.Duration
 }
 
-// ProgressCall is a running handler.
-type ProgressCall struct {
+// progressCall is a running handler.
+type progressCall struct {
 	// HasLostLock says that the broker cannot count the call as a success, whatever its outcome.
 	HasLostLock bool
 
-	member   *ProgressMember
-	messages []*ProgressMessage
+	member   *progressMember
+	messages []*progressMessage
 	began    time.Duration
 }
 
-// ProgressOutcome is how a call ends.
-type ProgressOutcome int
+// progressOutcome is how a call ends.
+type progressOutcome int
 
 // The outcomes.
 const (
-	ProgressSucceeded ProgressOutcome = iota
-	ProgressFailed
-	ProgressInterrupted // its messages stay with the member
+	progressSucceeded progressOutcome = iota
+	progressFailed
+	progressInterrupted // its messages stay with the member
 )
 
 // Join adds a member.
-func (m *ProgressMonitor) Join(cfg ProgressMemberConfig) *ProgressMember {
+func (m *progressMonitor) Join(cfg progressMemberConfig) *progressMember {
 	now := m.cfg.Now()
-	member := &ProgressMember{ProgressMemberConfig: cfg, monitor: m, accountedAt: now, starvedSince: now,
+	member := &progressMember{progressMemberConfig: cfg, monitor: m, accountedAt: now, starvedSince: now,
 		keeps: cfg.KeepsPrefetched || cfg.IsForeign}
 	m.members = append(m.members, member)
 	return member
 }
 
 // Leave reports that the member starts no more calls. Its running ones must still be ended.
-func (w *ProgressMember) Leave() {
+func (w *progressMember) Leave() {
 	w.hasLeft = true
 	w.keeps = w.IsForeign
 	if w.IsForeign {
 		w.monitor.stopping = append(w.monitor.stopping, w)
 	}
 	w.monitor.hasOtherTrouble = true
-	w.monitor.members = slices.DeleteFunc(w.monitor.members, func(other *ProgressMember) bool { return other == w })
+	w.monitor.members = slices.DeleteFunc(w.monitor.members, func(other *progressMember) bool { return other == w })
 }
 
 // Exit reports that a foreign member which has left has closed its connection.
-func (w *ProgressMember) Exit() {
+func (w *progressMember) Exit() {
 	w.keeps = false
 	w.exitedAt = w.monitor.cfg.Now()
-	w.monitor.stopping = slices.DeleteFunc(w.monitor.stopping, func(other *ProgressMember) bool { return other == w })
+	w.monitor.stopping = slices.DeleteFunc(w.monitor.stopping, func(other *progressMember) bool { return other == w })
 }
 
 // Crash is Leave without a word to the cluster, which then waits for the session to end.
-func (w *ProgressMember) Crash() {
+func (w *progressMember) Crash() {
 	m := w.monitor
 	w.Leave()
 	w.Exit()
@@ -98,20 +98,20 @@ func (w *ProgressMember) Crash() {
 			msg.crashes++
 		}
 	}
-	m.UnhealthyUntil(m.cfg.Now() + m.cfg.Settings.SessionTimeout)
+	m.unhealthyUntil(m.cfg.Now() + m.cfg.Settings.SessionTimeout)
 }
 
 // Break reports that every call of this member fails from now on.
-func (w *ProgressMember) Break() { w.isBroken = true }
+func (w *progressMember) Break() { w.isBroken = true }
 
 // Recover ends Break.
-func (w *ProgressMember) Recover() { w.isBroken = false }
+func (w *progressMember) Recover() { w.isBroken = false }
 
 // IsBroken reports whether every call of this member fails.
-func (w *ProgressMember) IsBroken() bool { return w.isBroken }
+func (w *progressMember) IsBroken() bool { return w.isBroken }
 
 // Receive reports that a message has entered the member's buffer.
-func (w *ProgressMember) Receive(msg *ProgressMessage) {
+func (w *progressMember) Receive(msg *progressMessage) {
 	msg.holder = w
 	if msg.order != nil && w.IsForeign {
 		msg.order.buffered = append(msg.order.buffered, buffered{w, msg})
@@ -120,7 +120,7 @@ func (w *ProgressMember) Receive(msg *ProgressMessage) {
 }
 
 // Drop reports that a message has left the member's buffer without a call.
-func (w *ProgressMember) Drop(msg *ProgressMessage) {
+func (w *progressMember) Drop(msg *progressMessage) {
 	if msg.holder == w {
 		msg.holder = nil
 	}
@@ -133,7 +133,7 @@ func (w *ProgressMember) Drop(msg *ProgressMessage) {
 }
 
 // account brings idleTime up to date.
-func (w *ProgressMember) account() {
+func (w *progressMember) account() {
 	now := w.monitor.cfg.Now()
 	if len(w.calls) < w.Handlers {
 		w.idleTime += now - w.accountedAt
@@ -145,10 +145,10 @@ func (w *ProgressMember) account() {
 }
 
 // Start reports a call of a handler.
-func (w *ProgressMember) Start(messages ...*ProgressMessage) *ProgressCall {
+func (w *progressMember) Start(messages ...*progressMessage) *progressCall {
 	m := w.monitor
 	w.account()
-	c := &ProgressCall{member: w, messages: messages, began: m.cfg.Now()}
+	c := &progressCall{member: w, messages: messages, began: m.cfg.Now()}
 	w.calls = append(w.calls, c)
 	w.streak.start(c.began, messages[0])
 	for _, msg := range messages {
@@ -172,11 +172,11 @@ func (w *ProgressMember) Start(messages ...*ProgressMessage) *ProgressCall {
 }
 
 // End reports the end of the call.
-func (c *ProgressCall) End(outcome ProgressOutcome) {
+func (c *progressCall) End(outcome progressOutcome) {
 	w, m := c.member, c.member.monitor
 	now := m.cfg.Now()
 	w.account()
-	w.calls = slices.DeleteFunc(w.calls, func(other *ProgressCall) bool { return other == c })
+	w.calls = slices.DeleteFunc(w.calls, func(other *progressCall) bool { return other == c })
 	w.longestCall = max(w.longestCall, now-c.began)
 	m.recordEnd(c, outcome)
 	for _, msg := range c.messages {
@@ -185,7 +185,7 @@ func (c *ProgressCall) End(outcome ProgressOutcome) {
 			msg.order.running--
 		}
 		switch outcome {
-		case ProgressSucceeded:
+		case progressSucceeded:
 			msg.isHandled = true
 			w.streak.succeed(msg, m.healthyFrom)
 			w.succeededAt = now
@@ -194,16 +194,16 @@ func (c *ProgressCall) End(outcome ProgressOutcome) {
 			}
 			m.lastAckAt = now + ackDelay
 			w.Drop(msg)
-		case ProgressFailed:
+		case progressFailed:
 			msg.failures++
 			w.streak.fail(now, w.succeededAt, msg)
 			msg.lastFailure = failure{at: now, messages: len(c.messages), outage: m.outage.current()}
 			w.Drop(msg)
-		case ProgressInterrupted:
+		case progressInterrupted:
 		}
 	}
 	m.longestCall = max(m.longestCall, w.longestCall)
-	if outcome == ProgressFailed {
+	if outcome == progressFailed {
 		m.failedCalls++
 		w.streak.calls++
 		m.hasOtherTrouble = m.hasOtherTrouble || !w.isBroken
@@ -211,10 +211,10 @@ func (c *ProgressCall) End(outcome ProgressOutcome) {
 	}
 }
 
-func (m *ProgressMonitor) checkPause(c *ProgressCall) {
-	stopsAt := max(m.pause.from, m.healthyFrom) + MaxPauseDelay
-	if m.IsPaused() && !c.member.IsForeign && c.began > stopsAt {
-		m.cfg.Violate(PauseStopsCalls, "%s starts %v from its buffer %v after the pause began", c.member.ID,
+func (m *progressMonitor) checkPause(c *progressCall) {
+	stopsAt := max(m.pause.from, m.healthyFrom) + maxPauseDelay
+	if m.isPaused() && !c.member.IsForeign && c.began > stopsAt {
+		m.cfg.Violate(pauseStopsCalls, "%s starts %v from its buffer %v after the pause began", c.member.ID,
 			c.messages[0], rounded(c.began-m.pause.from))
 	}
 }

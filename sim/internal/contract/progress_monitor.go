@@ -10,23 +10,23 @@ import (
 
 // The times of the guarantee.
 const (
-	MaxWait            = 15 * time.Second
-	MaxWaitWithBreaker = 30 * time.Second
-	MaxPauseDelay      = 5 * time.Second
+	maxWait            = 15 * time.Second
+	maxWaitWithBreaker = 30 * time.Second
+	maxPauseDelay      = 5 * time.Second
 )
 
 // The names of the invariants.
 const (
-	MessageWaits    = "no message waits beside an idle handler"
-	MemberIdles     = "no member idles while work waits"
-	PauseStopsCalls = "a pause stops the handlers"
-	BatchesShrink   = "a bad message fails few batches"
-	GoodSurvives    = "a good message is not dead-lettered"
-	OutageContained = "the breaker contains an outage"
+	messageWaits    = "no message waits beside an idle handler"
+	memberIdles     = "no member idles while work waits"
+	pauseStopsCalls = "a pause stops the handlers"
+	batchesShrink   = "a bad message fails few batches"
+	goodSurvives    = "a good message is not dead-lettered"
+	outageContained = "the breaker contains an outage"
 )
 
-// ProgressConfig connects a monitor to a simulation.
-type ProgressConfig struct {
+// progressConfig connects a monitor to a simulation.
+type progressConfig struct {
 	// Settings are the subscription's, with the defaults filled in.
 	Settings model.SubscriptionSettings
 	Now      func() time.Duration
@@ -35,14 +35,14 @@ type ProgressConfig struct {
 	Violate func(invariant, format string, args ...any)
 }
 
-// ProgressMonitor holds the true state of a subscription.
-type ProgressMonitor struct {
-	cfg      ProgressConfig
+// progressMonitor holds the true state of a subscription.
+type progressMonitor struct {
+	cfg      progressConfig
 	logs     []partitionLog
-	members  []*ProgressMember
-	stopping []*ProgressMember // foreign members that have left and not exited
+	members  []*progressMember
+	stopping []*progressMember // foreign members that have left and not exited
 	orders   map[orderName]*order
-	calls    []*ProgressCall // also those of members that have left
+	calls    []*progressCall // also those of members that have left
 	history  progressHistory
 
 	healthyFrom time.Duration
@@ -58,11 +58,11 @@ type ProgressMonitor struct {
 	checkedAt time.Duration
 	checks    int
 	// Coverage says how much work waited.
-	Coverage ProgressCoverage
+	Coverage progressCoverage
 }
 
-// ProgressCoverage counts the calls of Check on a healthy cluster, outside pauses.
-type ProgressCoverage struct {
+// progressCoverage counts the calls of Check on a healthy cluster, outside pauses.
+type progressCoverage struct {
 	// Backlog counts those that found a good message without a call. It may have waited for its partition or key.
 	Backlog int
 	// Startable counts those that found a message with a deadline.
@@ -75,7 +75,7 @@ type interval struct{ from, to time.Duration }
 func (i interval) contains(t time.Duration) bool { return i.from <= t && t < i.to }
 
 type partitionLog struct {
-	messages     []*ProgressMessage // by offset
+	messages     []*progressMessage // by offset
 	settledBelow model.Offset       // a lower bound
 }
 
@@ -93,12 +93,12 @@ type order struct {
 }
 
 type buffered struct {
-	member  *ProgressMember
-	message *ProgressMessage
+	member  *progressMember
+	message *progressMessage
 }
 
-// ProgressMessage is a message in the log.
-type ProgressMessage struct {
+// progressMessage is a message in the log.
+type progressMessage struct {
 	call.PartitionOffset
 	// IsBad says that every call with this message fails.
 	IsBad bool
@@ -112,7 +112,7 @@ type ProgressMessage struct {
 	isHandled       bool // by its latest call
 	isGivenUp       bool // dead-lettered or skipped
 	running         int  // calls
-	holder          *ProgressMember
+	holder          *progressMember
 	receivedAt      time.Duration
 	longCallEndedAt time.Duration // as in history
 
@@ -121,7 +121,7 @@ type ProgressMessage struct {
 	lastFailure failure
 	// failedBatches counts the calls of several messages that it has failed at batchMember.
 	failedBatches int
-	batchMember   *ProgressMember
+	batchMember   *progressMember
 	lastBatchAt   time.Duration
 
 	waited time.Duration // beside an idle handler, since it became startable
@@ -134,24 +134,24 @@ type failure struct {
 	outage   int // the number of the outage that caused it, or 0
 }
 
-func (m *ProgressMessage) String() string { return fmt.Sprintf("message %d/%d", m.Partition, m.Offset) }
+func (m *progressMessage) String() string { return fmt.Sprintf("message %d/%d", m.Partition, m.Offset) }
 
-// IsSettled reports whether the message needs no further call.
-func (m *ProgressMessage) IsSettled() bool { return m.isHandled || m.isGivenUp }
+// isSettled reports whether the message needs no further call.
+func (m *progressMessage) isSettled() bool { return m.isHandled || m.isGivenUp }
 
-// NewProgressMonitor returns the monitor of a subscription whose topic is empty.
-func NewProgressMonitor(cfg ProgressConfig, partitions int) *ProgressMonitor {
-	return &ProgressMonitor{cfg: cfg, logs: make([]partitionLog, partitions), orders: map[orderName]*order{},
+// newProgressMonitor returns the monitor of a subscription whose topic is empty.
+func newProgressMonitor(cfg progressConfig, partitions int) *progressMonitor {
+	return &progressMonitor{cfg: cfg, logs: make([]partitionLog, partitions), orders: map[orderName]*order{},
 		checkedAt: cfg.Now()}
 }
 
-func (m *ProgressMonitor) isOrdered() bool  { return m.cfg.Settings.Mode != model.ModeShared }
-func (m *ProgressMonitor) hasBreaker() bool { return m.cfg.Settings.CircuitBreaker == model.On }
+func (m *progressMonitor) isOrdered() bool  { return m.cfg.Settings.Mode != model.ModeShared }
+func (m *progressMonitor) hasBreaker() bool { return m.cfg.Settings.CircuitBreaker == model.On }
 
 // Publish appends a message to a partition.
-func (m *ProgressMonitor) Publish(p model.Partition, key string, isBad bool) *ProgressMessage {
+func (m *progressMonitor) Publish(p model.Partition, key string, isBad bool) *progressMessage {
 	log := &m.logs[p]
-	msg := &ProgressMessage{IsBad: isBad, order: m.orderOf(p, key), publishedAt: m.cfg.Now()}
+	msg := &progressMessage{IsBad: isBad, order: m.orderOf(p, key), publishedAt: m.cfg.Now()}
 	m.history.publishedAt = msg.publishedAt
 	msg.Partition = p
 	msg.Offset = model.Offset(len(log.messages))
@@ -159,7 +159,7 @@ func (m *ProgressMonitor) Publish(p model.Partition, key string, isBad bool) *Pr
 	return msg
 }
 
-func (m *ProgressMonitor) orderOf(p model.Partition, key string) *order {
+func (m *progressMonitor) orderOf(p model.Partition, key string) *order {
 	name := orderName{partition: p}
 	if !m.isOrdered() {
 		if !m.cfg.Settings.KeyOrdered || key == "" {
@@ -174,42 +174,42 @@ func (m *ProgressMonitor) orderOf(p model.Partition, key string) *order {
 }
 
 // Message returns a published message.
-func (m *ProgressMonitor) Message(p model.Partition, o model.Offset) *ProgressMessage {
+func (m *progressMonitor) Message(p model.Partition, o model.Offset) *progressMessage {
 	return m.logs[p].messages[o]
 }
 
 // Unsettled yields the messages that still need a call, by partition and offset.
-func (m *ProgressMonitor) Unsettled(yield func(*ProgressMessage) bool) {
+func (m *progressMonitor) Unsettled(yield func(*progressMessage) bool) {
 	for p := range m.logs {
 		log := &m.logs[p]
-		for int(log.settledBelow) < len(log.messages) && log.messages[log.settledBelow].IsSettled() {
+		for int(log.settledBelow) < len(log.messages) && log.messages[log.settledBelow].isSettled() {
 			log.settledBelow++
 		}
 		for _, msg := range log.messages[log.settledBelow:] {
-			if !msg.IsSettled() && !yield(msg) {
+			if !msg.isSettled() && !yield(msg) {
 				return
 			}
 		}
 	}
 }
 
-// GiveUp reports that an operator has skipped a message.
-func (m *ProgressMonitor) GiveUp(msg *ProgressMessage) {
+// giveUp reports that an operator has skipped a message.
+func (m *progressMonitor) giveUp(msg *progressMessage) {
 	msg.isGivenUp = true
 	m.history.advancedAt = m.cfg.Now()
 }
 
 // Pause reports a pause that has just been confirmed, and its earliest end.
-func (m *ProgressMonitor) Pause(until time.Duration) { m.pause = interval{m.cfg.Now(), until} }
+func (m *progressMonitor) Pause(until time.Duration) { m.pause = interval{m.cfg.Now(), until} }
 
 // Resume reports that a request to end the pause is about to be sent.
-func (m *ProgressMonitor) Resume() { m.pause.to = m.cfg.Now() }
+func (m *progressMonitor) Resume() { m.pause.to = m.cfg.Now() }
 
-// IsPaused reports whether a pause is in effect.
-func (m *ProgressMonitor) IsPaused() bool { return m.pause.contains(m.cfg.Now()) }
+// isPaused reports whether a pause is in effect.
+func (m *progressMonitor) isPaused() bool { return m.pause.contains(m.cfg.Now()) }
 
-// UnhealthyUntil suspends the deadlines while the cluster recovers from a failure.
-func (m *ProgressMonitor) UnhealthyUntil(t time.Duration) {
+// unhealthyUntil suspends the deadlines while the cluster recovers from a failure.
+func (m *progressMonitor) unhealthyUntil(t time.Duration) {
 	m.healthyFrom = max(m.healthyFrom, t)
 	m.hasOtherTrouble = true
 }

@@ -11,7 +11,7 @@ import (
 
 // fixture is a monitor of one partition, which "a" owns in ordered mode.
 type fixture struct {
-	*ProgressMonitor
+	*progressMonitor
 	now       time.Duration
 	violation string // the first
 }
@@ -28,7 +28,7 @@ func newFixture(s model.SubscriptionSettings) *fixture {
 	f := &fixture{}
 	s.MinBackoff = time.Minute
 	s.MaxBackoff = time.Minute
-	f.ProgressMonitor = NewProgressMonitor(ProgressConfig{
+	f.progressMonitor = newProgressMonitor(progressConfig{
 		Settings: s,
 		Now:      func() time.Duration { return f.now },
 		Owner:    func(model.Partition) model.MemberID { return "a" },
@@ -48,14 +48,14 @@ func (f *fixture) pass(seconds int) {
 	}
 }
 
-func (f *fixture) join(id model.MemberID) *ProgressMember {
-	return f.Join(ProgressMemberConfig{ID: id, Handlers: 1})
+func (f *fixture) join(id model.MemberID) *progressMember {
+	return f.Join(progressMemberConfig{ID: id, Handlers: 1})
 }
 
-func (f *fixture) good(key string) *ProgressMessage { return f.Publish(0, key, false) }
+func (f *fixture) good(key string) *progressMessage { return f.Publish(0, key, false) }
 
 // holdBehindJob makes a member run one message and hold another, beside the idle member "b".
-func (f *fixture) holdBehindJob(cfg ProgressMemberConfig, secondKey string) {
+func (f *fixture) holdBehindJob(cfg progressMemberConfig, secondKey string) {
 	cfg.ID = "a"
 	cfg.Handlers = 1
 	a := f.Join(cfg)
@@ -64,9 +64,9 @@ func (f *fixture) holdBehindJob(cfg ProgressMemberConfig, secondKey string) {
 	f.join("b")
 }
 
-func (f *fixture) failBatch(w *ProgressMember) (good *ProgressMessage) {
+func (f *fixture) failBatch(w *progressMember) (good *progressMessage) {
 	good = f.good("")
-	w.Start(good, f.Publish(0, "", true)).End(ProgressFailed)
+	w.Start(good, f.Publish(0, "", true)).End(progressFailed)
 	return good
 }
 
@@ -75,8 +75,8 @@ func (f *fixture) deadLetterInOutage(n int) {
 	f.BeginOutage()
 	for range n {
 		msg := f.good("")
-		w.Start(msg).End(ProgressFailed)
-		f.DeadLetter(msg, "nacked")
+		w.Start(msg).End(progressFailed)
+		f.deadLetter(msg, "nacked")
 	}
 }
 
@@ -84,11 +84,11 @@ func (f *fixture) probeEvery(interval time.Duration) {
 	w, msg := f.join("a"), f.good("")
 	f.pass(1)
 	f.BeginOutage()
-	f.BreakerIsOpen()
+	f.breakerIsOpen()
 	for range 100 {
 		f.now += interval
 		w.Receive(msg)
-		w.Start(msg).End(ProgressFailed)
+		w.Start(msg).End(progressFailed)
 	}
 }
 
@@ -104,11 +104,11 @@ func (f *fixture) crashBesideFailingMember() {
 	a, b, msg := f.join("a"), f.join("b"), f.good("")
 	for range failingAfter {
 		bad := f.Publish(0, "", true)
-		b.Start(bad).End(ProgressFailed)
-		f.GiveUp(bad)
+		b.Start(bad).End(progressFailed)
+		f.giveUp(bad)
 	}
 	f.pass(1)
-	a.Start(f.good("")).End(ProgressSucceeded)
+	a.Start(f.good("")).End(progressSucceeded)
 	a.Receive(msg)
 	a.Crash()
 }
@@ -120,60 +120,60 @@ var monitorCases = []struct {
 	want     string // a part of the violation; "": none
 }{
 	{"a message waits in a buffer", shared, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.holdBehindJob(progressMemberConfig{}, "k")
 		f.pass(17)
 	}, "message 0/1 has waited 17s, now in the buffer of a, beside an idle handler of b"},
 	{"a copy that was taken back is interrupted", keyOrdered, func(f *fixture) {
 		a, b, msg := f.join("a"), f.join("b"), f.good("k")
 		a.Receive(msg)
 		b.Receive(msg)
-		b.Start(msg).End(ProgressSucceeded)
-		a.Start(msg).End(ProgressInterrupted)
+		b.Start(msg).End(progressSucceeded)
+		a.Start(msg).End(progressInterrupted)
 		f.pass(20)
 	}, ""},
 	{"a repeated delivery is interrupted", keyOrdered, func(f *fixture) {
 		a, msg := f.join("a"), f.good("k")
-		for _, outcome := range []ProgressOutcome{ProgressSucceeded, ProgressInterrupted} {
+		for _, outcome := range []progressOutcome{progressSucceeded, progressInterrupted} {
 			a.Receive(msg)
 			a.Start(msg).End(outcome)
 		}
 		f.pass(20)
 	}, "message 0/0"},
 	{"it waits only briefly", shared, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.holdBehindJob(progressMemberConfig{}, "k")
 		f.pass(15)
 	}, ""},
 	{"its key is running", keyOrdered, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{}, "k")
+		f.holdBehindJob(progressMemberConfig{}, "k")
 		f.pass(60)
 	}, ""},
 	{"another key is running", keyOrdered, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{}, "other")
+		f.holdBehindJob(progressMemberConfig{}, "other")
 		f.pass(60)
-	}, MessageWaits},
+	}, messageWaits},
 	{"an older client holds it", shared, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{KeepsPrefetched: true}, "k")
+		f.holdBehindJob(progressMemberConfig{KeepsPrefetched: true}, "k")
 		f.pass(60)
 	}, ""},
 	{"the cluster is unhealthy", shared, func(f *fixture) {
-		f.holdBehindJob(ProgressMemberConfig{}, "k")
-		f.UnhealthyUntil(50 * time.Second)
+		f.holdBehindJob(progressMemberConfig{}, "k")
+		f.unhealthyUntil(50 * time.Second)
 		f.pass(60)
 	}, ""},
 	{"only a member that is not the owner is idle", ordered, func(f *fixture) {
 		other := f.good("")
-		f.GiveUp(other)
+		f.giveUp(other)
 		f.join("a").Start(other)
 		f.join("b")
 		f.good("")
 		f.pass(60)
 	}, ""},
 	{"it waits for its backoff, and then longer", shared, func(f *fixture) {
-		f.join("a").Start(f.good("")).End(ProgressFailed)
+		f.join("a").Start(f.good("")).End(progressFailed)
 		f.pass(80)
-	}, MemberIdles},
+	}, memberIdles},
 	{"it waits only for its backoff", shared, func(f *fixture) {
-		f.join("a").Start(f.good("")).End(ProgressFailed)
+		f.join("a").Start(f.good("")).End(progressFailed)
 		f.pass(70)
 	}, ""},
 	{"keys never move", keyOrdered, func(f *fixture) {
@@ -185,14 +185,14 @@ var monitorCases = []struct {
 		for offset := range model.Offset(30) {
 			c := a.Start(f.Message(0, offset))
 			f.pass(1)
-			c.End(ProgressSucceeded)
+			c.End(progressSucceeded)
 		}
 	}, "b has had no call for 16s"},
 	{"probes do not hide a good message that waits", withBreaker, func(f *fixture) {
 		w, bad := f.join("a"), f.Publish(0, "", true)
 		f.good("")
 		for range 40 {
-			w.Start(bad).End(ProgressFailed)
+			w.Start(bad).End(progressFailed)
 			f.pass(1)
 		}
 	}, "message 0/1 has waited 32s, now at the broker"},
@@ -205,50 +205,50 @@ var monitorCases = []struct {
 		f.pass(60)
 	}, ""},
 	{"a good message has failed among bad ones", withBreaker, func(f *fixture) {
-		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
 		for range minGoodShareOfFailed {
 			f.failBatch(w)
-			w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+			w.Start(f.Publish(0, "", true)).End(progressFailed)
 		}
 		f.pass(120)
-	}, MemberIdles},
+	}, memberIdles},
 	{"it is one of very few", withBreaker, func(f *fixture) {
-		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
 		f.failBatch(w)
 		for range minGoodShareOfFailed {
-			w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+			w.Start(f.Publish(0, "", true)).End(progressFailed)
 		}
 		f.pass(120)
 	}, ""},
 	{"a probe takes long", withBreaker, func(f *fixture) {
 		w := f.join("a")
-		w.Start(f.Publish(0, "", true)).End(ProgressFailed)
+		w.Start(f.Publish(0, "", true)).End(progressFailed)
 		w.Start(f.good(""))
 		f.join("b")
 		f.good("")
 		f.pass(60)
 	}, ""},
 	{"a handler starts early in a pause", shared, func(f *fixture) { f.startDuringPause(5) }, ""},
-	{"a handler starts late in a pause", shared, func(f *fixture) { f.startDuringPause(6) }, PauseStopsCalls},
+	{"a handler starts late in a pause", shared, func(f *fixture) { f.startDuringPause(6) }, pauseStopsCalls},
 	{"a good message dies in a batch", shared, func(f *fixture) {
-		f.DeadLetter(f.failBatch(f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})), "nacked")
-	}, GoodSurvives},
+		f.deadLetter(f.failBatch(f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})), "nacked")
+	}, goodSurvives},
 	{"a broken member uses up the attempts", shared, func(f *fixture) {
 		broken, msg := f.join("a"), f.good("")
 		f.join("b")
 		broken.Break()
-		broken.Start(msg).End(ProgressFailed)
-		f.DeadLetter(msg, "nacked")
+		broken.Start(msg).End(progressFailed)
+		f.deadLetter(msg, "nacked")
 	}, "at a broken member"},
 	{"batches do not shrink", shared, func(f *fixture) {
-		w := f.Join(ProgressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
+		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
 		f.failBatch(w)
 		for range 10 {
-			w.Start(f.Message(0, 0), f.Message(0, 1)).End(ProgressFailed)
+			w.Start(f.Message(0, 0), f.Message(0, 1)).End(progressFailed)
 		}
-	}, BatchesShrink},
+	}, batchesShrink},
 	{"an outage costs ten letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(10) }, ""},
-	{"an outage costs eleven letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(11) }, OutageContained},
+	{"an outage costs eleven letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(11) }, outageContained},
 	{"a last attempt after a crash waits for a working member", twoAttempts, func(f *fixture) {
 		f.crashBesideFailingMember()
 		f.pass(60)
@@ -258,7 +258,7 @@ var monitorCases = []struct {
 		f.pass(80)
 	}, "beside an idle handler of b"},
 	{"five probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 5) }, ""},
-	{"six probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 6) }, OutageContained},
+	{"six probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 6) }, outageContained},
 }
 
 func TestMonitor(t *testing.T) {

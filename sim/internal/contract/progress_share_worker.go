@@ -21,7 +21,7 @@ const (
 // once, and handles one response at a time. To the monitor, each response is one call.
 type shareWorker struct {
 	run    *shareRun
-	member *ProgressMember
+	member *progressMember
 	// prefetches makes it fetch from a broker once it has begun that broker's last response, as franz-go does.
 	// Otherwise it fetches only while it has no records, as Java does.
 	prefetches bool
@@ -30,7 +30,7 @@ type shareWorker struct {
 
 	sessions [shareBrokers]*brokerSession
 	buffer   []*shareResponse // the first one is being handled
-	call     *ProgressCall
+	call     *progressCall
 	acks     int // in flight
 	opening  int // sessions
 	// orphansExpire is the end of the locks that stopped brokers have left.
@@ -48,7 +48,7 @@ type brokerSession struct {
 type shareResponse struct {
 	session  *brokerSession
 	accepts  []sharegroup.PartitionAcks
-	messages []*ProgressMessage
+	messages []*progressMessage
 	keys     []shareKey // by message
 	expires  time.Duration
 }
@@ -59,7 +59,7 @@ type shareKey struct {
 }
 
 func (r *shareRun) newShareWorker(name string) *shareWorker {
-	cfg := ProgressMemberConfig{ID: model.MemberID(name), Handlers: 1, KeepsPrefetched: true}
+	cfg := progressMemberConfig{ID: model.MemberID(name), Handlers: 1, KeepsPrefetched: true}
 	return &shareWorker{run: r, member: r.monitor.Join(cfg), prefetches: r.events.IntN(2) == 0}
 }
 
@@ -211,9 +211,9 @@ func (w *shareWorker) waitsForExpiry(b *shareResponse) bool {
 
 // endCall takes whether the records are sure to be delivered again. Others may have been accepted elsewhere.
 func (w *shareWorker) endCall(willReturn bool) {
-	outcome := ProgressSucceeded
+	outcome := progressSucceeded
 	if willReturn {
-		outcome = ProgressInterrupted
+		outcome = progressInterrupted
 	}
 	w.call.HasLostLock = w.buffer[0].session.isClosed || !w.run.isLocked(w.buffer[0])
 	w.call.End(outcome)
@@ -256,7 +256,7 @@ func (w *shareWorker) endSession(broker int, end sharegroup.End) {
 // kill ends the process. Its brokers see the connections close, so its records need not wait for their locks.
 func (w *shareWorker) kill() {
 	w.isDead = true
-	w.run.monitor.UnhealthyUntil(w.orphansExpire) // the monitor excuses only the records of a running member
+	w.run.monitor.unhealthyUntil(w.orphansExpire) // the monitor excuses only the records of a running member
 	if w.call != nil {
 		w.endCall(!w.buffer[0].session.isClosed && w.run.isLocked(w.buffer[0]))
 	}

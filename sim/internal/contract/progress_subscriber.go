@@ -41,15 +41,15 @@ type subscriber struct {
 }
 
 type streamMessage struct {
-	truth      *ProgressMessage
+	truth      *progressMessage
 	lane       lane
 	delivery   uint64
 	generation model.Generation
 	receivedAt time.Duration
-	call       *ProgressCall
+	call       *progressCall
 }
 
-func (r *progressRun) newSubscriber(cfg ProgressMemberConfig, slowdown int) *subscriber {
+func (r *progressRun) newSubscriber(cfg progressMemberConfig, slowdown int) *subscriber {
 	cfg.IsForeign = true
 	s := &subscriber{workerState: workerState{run: r, member: r.monitor.Join(cfg), slowdown: slowdown}}
 	s.stream = uint64(r.Loop.Now)
@@ -76,7 +76,7 @@ func (s *subscriber) send(q call.Client, wait time.Duration, done func(call.Clie
 		isTransient := err != nil && (err.Retryable() || err.Code == model.DeadlineExceeded)
 		switch {
 		case isTransient && s.isDead: // its last nacks may be lost
-			r.monitor.UnhealthyUntil(s.longLeaseEnd)
+			r.monitor.unhealthyUntil(s.longLeaseEnd)
 		case isTransient:
 			r.Loop.After(subscriberTick, func() { s.send(q, wait, done) })
 		case err == nil && done != nil:
@@ -201,18 +201,18 @@ func (s *subscriber) startCall(m *streamMessage) {
 	r := s.run
 	m.call = s.member.Start(m.truth)
 	s.running = append(s.running, m)
-	willFail := m.truth.IsBad || r.monitor.InOutage() || s.member.IsBroken()
+	willFail := m.truth.IsBad || r.monitor.inOutage() || s.member.IsBroken()
 	r.Trace.Say(r.Loop.Now, string(s.member.ID), world.KindClient, "starts %v: fails=%v", m.truth, willFail)
 	r.Loop.After(r.drawCallTime(willFail)*time.Duration(s.slowdown), func() {
 		if s.isDead {
 			return
 		}
 		s.running = slices.DeleteFunc(s.running, func(other *streamMessage) bool { return other == m })
-		if willFail || r.monitor.InOutage() {
-			m.call.End(ProgressFailed)
+		if willFail || r.monitor.inOutage() {
+			m.call.End(progressFailed)
 			s.nacks = append(s.nacks, m)
 		} else {
-			m.call.End(ProgressSucceeded)
+			m.call.End(progressSucceeded)
 			s.acks = append(s.acks, m)
 		}
 		s.step()
@@ -299,7 +299,7 @@ func (s *subscriber) crash() {
 	s.isDead = true
 	s.member.Crash()
 	for _, m := range s.running {
-		m.call.End(ProgressInterrupted)
+		m.call.End(progressInterrupted)
 	}
 	s.run.longLeasesEnd = max(s.run.longLeasesEnd, s.longLeaseEnd)
 	s.awaitStreamDeadline()
@@ -310,6 +310,6 @@ func (s *subscriber) crash() {
 func (s *subscriber) awaitStreamDeadline() {
 	r := s.run
 	if len(s.unextended) > 0 && !s.hasShownExtension() {
-		r.monitor.UnhealthyUntil(r.Loop.Now + streamDeadline)
+		r.monitor.unhealthyUntil(r.Loop.Now + streamDeadline)
 	}
 }

@@ -13,7 +13,7 @@ const minAge = 3 * time.Second
 const unreadLease = 10 * time.Second
 
 // Check looks for work that waits beside an idle handler.
-func (m *ProgressMonitor) Check() {
+func (m *progressMonitor) Check() {
 	now := m.cfg.Now()
 	elapsed := now - m.checkedAt
 	m.checkedAt = now
@@ -31,19 +31,19 @@ func (m *ProgressMonitor) Check() {
 	}
 }
 
-func (m *ProgressMonitor) maxWait() time.Duration {
+func (m *progressMonitor) maxWait() time.Duration {
 	if m.hasBreaker() {
-		return MaxWaitWithBreaker + m.probeAllowance()
+		return maxWaitWithBreaker + m.probeAllowance()
 	}
-	return MaxWait
+	return maxWait
 }
 
 // startable returns the messages that have a deadline, and restarts the clocks of the others.
-func (m *ProgressMonitor) startable() []*ProgressMessage {
+func (m *progressMonitor) startable() []*progressMessage {
 	now := m.cfg.Now()
 	m.checks++
-	isDelivering := now >= m.healthyFrom && !m.IsPaused()
-	var allowed []*ProgressMessage
+	isDelivering := now >= m.healthyFrom && !m.isPaused()
+	var allowed []*progressMessage
 	hasBacklog := false
 	for msg := range m.Unsettled {
 		hasBacklog = hasBacklog || (!msg.IsBad && msg.running == 0)
@@ -65,7 +65,7 @@ func (m *ProgressMonitor) startable() []*ProgressMessage {
 }
 
 // backoffEnd returns the latest end of a message's backoff.
-func (m *ProgressMonitor) backoffEnd(msg *ProgressMessage) time.Duration {
+func (m *progressMonitor) backoffEnd(msg *progressMessage) time.Duration {
 	if msg.failures == 0 {
 		return 0
 	}
@@ -74,7 +74,7 @@ func (m *ProgressMonitor) backoffEnd(msg *ProgressMessage) time.Duration {
 	return msg.lastFailure.at + min(s.MinBackoff<<min(msg.failures-1, maxDoublings), s.MaxBackoff)
 }
 
-func (m *ProgressMonitor) checkMessages(waiting []*ProgressMessage, elapsed time.Duration) {
+func (m *progressMonitor) checkMessages(waiting []*progressMessage, elapsed time.Duration) {
 	if len(waiting) > 0 {
 		m.Coverage.Startable++
 	}
@@ -87,7 +87,7 @@ func (m *ProgressMonitor) checkMessages(waiting []*ProgressMessage, elapsed time
 		msg.waited += idlest.idleTime
 		// The message may have become startable only at the end of its first interval.
 		if msg.waited > limit+elapsed+batchAllowance(msg) {
-			m.cfg.Violate(MessageWaits, "%v has waited %v, now %s, beside an idle handler of %s", msg,
+			m.cfg.Violate(messageWaits, "%v has waited %v, now %s, beside an idle handler of %s", msg,
 				rounded(msg.waited), whereabouts(msg), idlest.ID)
 			return
 		}
@@ -95,7 +95,7 @@ func (m *ProgressMonitor) checkMessages(waiting []*ProgressMessage, elapsed time
 }
 
 // idlestFor returns the member with the most idle time among those that may take a message, or nil.
-func (m *ProgressMonitor) idlestFor(msg *ProgressMessage) (idlest *ProgressMember) {
+func (m *progressMonitor) idlestFor(msg *progressMessage) (idlest *progressMember) {
 	for _, w := range m.members {
 		isIdler := idlest == nil || w.idleTime > idlest.idleTime
 		if isIdler && m.mayTake(w, msg) {
@@ -105,9 +105,9 @@ func (m *ProgressMonitor) idlestFor(msg *ProgressMessage) (idlest *ProgressMembe
 	return idlest
 }
 
-func (m *ProgressMonitor) checkMember(w *ProgressMember, waiting []*ProgressMessage) {
+func (m *progressMonitor) checkMember(w *progressMember, waiting []*progressMessage) {
 	now := m.cfg.Now()
-	var example *ProgressMessage
+	var example *progressMessage
 	for _, msg := range waiting {
 		isOld := now-msg.publishedAt >= minAge
 		// Each such message may wait that long, so members that exit one after another would add up.
@@ -121,13 +121,13 @@ func (m *ProgressMonitor) checkMember(w *ProgressMember, waiting []*ProgressMess
 		return
 	}
 	if idle := now - w.starvedSince; idle > m.maxWait()+batchAllowance(example) {
-		m.cfg.Violate(MemberIdles, "%s has had no call for %v while messages were startable, such as %v, which was "+
+		m.cfg.Violate(memberIdles, "%s has had no call for %v while messages were startable, such as %v, which was "+
 			"published %v ago and is %s", w.ID, rounded(idle), example, rounded(now-example.publishedAt),
 			whereabouts(example))
 	}
 }
 
-func whereabouts(msg *ProgressMessage) string {
+func whereabouts(msg *progressMessage) string {
 	if msg.holder == nil || msg.holder.hasLeft {
 		return "at the broker"
 	}

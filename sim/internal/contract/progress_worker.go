@@ -23,7 +23,7 @@ type progressWorker interface {
 // workerState is what every kind of worker has.
 type workerState struct {
 	run       *progressRun
-	member    *ProgressMember
+	member    *progressMember
 	slowdown  int // the factor of its job lengths
 	isLeaving bool
 	isDead    bool
@@ -44,7 +44,7 @@ type worker struct {
 
 type queuedMessage struct {
 	session.Delivery
-	truth *ProgressMessage
+	truth *progressMessage
 	lane  lane
 }
 
@@ -58,10 +58,10 @@ type lane struct {
 type workerCall struct {
 	messages []queuedMessage
 	began    model.Mono
-	truth    *ProgressCall
+	truth    *progressCall
 }
 
-func (r *progressRun) newWorker(cfg ProgressMemberConfig, slowdown int) *worker {
+func (r *progressRun) newWorker(cfg progressMemberConfig, slowdown int) *worker {
 	s := &r.plan.settings
 	w := &worker{workerState: workerState{run: r, member: r.monitor.Join(cfg), slowdown: slowdown}, wakeAt: model.Never}
 	w.session = session.NewConsumer(session.ConsumerConfig{
@@ -234,20 +234,20 @@ func (w *worker) admit(messages []queuedMessage) (counting []queuedMessage, isPo
 
 func (w *worker) startCall(messages []queuedMessage) {
 	r := w.run
-	truths := make([]*ProgressMessage, len(messages))
+	truths := make([]*progressMessage, len(messages))
 	for i := range messages {
 		truths[i] = messages[i].truth
 	}
 	c := &workerCall{messages: messages, began: r.now(), truth: w.member.Start(truths...)}
 	w.running = append(w.running, c)
 	w.session.BeginCall(c.began)
-	hasBad := slices.ContainsFunc(truths, func(m *ProgressMessage) bool { return m.IsBad })
-	willFail := hasBad || r.monitor.InOutage() || w.member.IsBroken()
+	hasBad := slices.ContainsFunc(truths, func(m *progressMessage) bool { return m.IsBad })
+	willFail := hasBad || r.monitor.inOutage() || w.member.IsBroken()
 	r.Trace.Say(r.Loop.Now, string(w.member.ID), world.KindClient, "starts %v: batch=%d attempt=%d fails=%v buffered=%d",
 		truths[0], len(truths), messages[0].Attempt, willFail, len(w.queued))
 	r.Loop.After(r.drawCallTime(willFail)*time.Duration(w.slowdown), func() {
 		if slices.Contains(w.running, c) {
-			w.finishCall(c, willFail || r.monitor.InOutage())
+			w.finishCall(c, willFail || r.monitor.inOutage())
 			w.step()
 		}
 	})
@@ -256,29 +256,29 @@ func (w *worker) startCall(messages []queuedMessage) {
 func (w *worker) finishCall(c *workerCall, hasFailed bool) {
 	now := w.run.now()
 	if !hasFailed {
-		w.endCall(c, ProgressSucceeded)
+		w.endCall(c, progressSucceeded)
 		for i := range c.messages {
 			w.session.Processed(now, c.messages[i].Delivery)
 		}
 		return
 	}
-	w.endCall(c, ProgressFailed)
+	w.endCall(c, progressFailed)
 	for i := range c.messages {
 		m := &c.messages[i]
 		w.session.NackWith(now, m.Delivery, 0, call.NackDetail{Error: "the handler failed"})
 	}
 }
 
-func (w *worker) endCall(c *workerCall, outcome ProgressOutcome) {
+func (w *worker) endCall(c *workerCall, outcome progressOutcome) {
 	w.running = slices.DeleteFunc(w.running, func(other *workerCall) bool { return other == c })
 	w.session.EndCall(w.run.now(), c.began, len(c.messages))
 	c.truth.End(outcome)
-	if outcome == ProgressSucceeded || outcome == ProgressFailed {
+	if outcome == progressSucceeded || outcome == progressFailed {
 		ds := make([]*session.Delivery, len(c.messages))
 		for i := range c.messages {
 			ds[i] = &c.messages[i].Delivery
 		}
-		w.session.EndBatch(ds, outcome == ProgressFailed)
+		w.session.EndBatch(ds, outcome == progressFailed)
 	}
 }
 
@@ -296,7 +296,7 @@ func (w *worker) interruptOverdueCalls() {
 		if w.deadlineOf(c) > now {
 			continue
 		}
-		w.endCall(c, ProgressInterrupted)
+		w.endCall(c, progressInterrupted)
 		for i := range c.messages {
 			w.session.Interrupt(now, &c.messages[i].Delivery)
 		}
@@ -323,6 +323,6 @@ func (w *worker) crash() {
 	w.isDead = true
 	w.member.Crash()
 	for len(w.running) > 0 {
-		w.endCall(w.running[0], ProgressInterrupted)
+		w.endCall(w.running[0], progressInterrupted)
 	}
 }

@@ -41,8 +41,8 @@ func (o outage) covers(op world.Operation) bool {
 	return op.Node.World.Loop.Now < o.until && (o.onPeer && op.Peer == o.node || !o.onPeer && op.Node == o.node)
 }
 
-// StartInjector counts operations from now on, and draws faults with the given mean interval unless that is 0.
-func StartInjector(w *world.World, every time.Duration, carryOut, record func(config.Strike)) *PointInjector {
+// startInjector counts operations from now on, and draws faults with the given mean interval unless that is 0.
+func startInjector(w *world.World, every time.Duration, carryOut, record func(config.Strike)) *PointInjector {
 	in := &PointInjector{w: w, carryOut: carryOut, record: record, kinds: map[world.OperationKind]*kind{},
 		planned: map[string][]config.Strike{}, picker: newPicker(w, every)}
 	w.Tap = in.observe

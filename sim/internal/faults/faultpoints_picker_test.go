@@ -14,7 +14,7 @@ func TestRareKindsAreHitAsOftenAsCommonOnes(t *testing.T) {
 	hits := map[string]int{}
 	for seed := range uint64(300) {
 		w := world.New(config.Calm(seed), world.View{})
-		in := StartInjector(w, time.Second, func(config.Strike) {}, func(f config.Strike) { hits[f.On]++ })
+		in := startInjector(w, time.Second, func(config.Strike) {}, func(f config.Strike) { hits[f.On]++ })
 		for i := range 800 {
 			w.Loop.Now += 10 * time.Millisecond
 			op := world.Operation{OperationKind: world.OperationKind{Class: world.ClassStep, Verb: "common"}, Node: w.Nodes[0]}
@@ -42,7 +42,7 @@ func TestAllCoversEveryOperationOnce(t *testing.T) {
 
 func TestALastingErrorFailsOneKindToOnePeer(t *testing.T) {
 	w := world.New(config.Calm(1), world.View{})
-	in := StartInjector(w, 0, func(config.Strike) {}, func(config.Strike) {})
+	in := startInjector(w, 0, func(config.Strike) {}, func(config.Strike) {})
 	in.Plan(config.Strike{Kind: config.StrikeError, On: "send/MsgApp", Nth: 1, For: time.Second, OnPeer: true})
 	for _, c := range []struct {
 		after    time.Duration

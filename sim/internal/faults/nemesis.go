@@ -37,7 +37,7 @@ func New(w *world.World) *Nemesis { return newNemesis(w, 0) }
 
 func newNemesis(w *world.World, every time.Duration) *Nemesis {
 	m := &Nemesis{w: w, began: w.Loop.Now, alone: w.Stream("nemesis alone"), crowd: w.Stream("nemesis crowd")}
-	m.Points = StartInjector(w, every, m.inject, func(k config.Strike) { m.Struck = append(m.Struck, k) })
+	m.Points = startInjector(w, every, m.inject, func(k config.Strike) { m.Struck = append(m.Struck, k) })
 	return m
 }
 

@@ -32,11 +32,11 @@ func (f *clockFaults) started(n *Node) {
 	}
 }
 
-// StepLookedLikeDowntime reports whether the bounds of Kept and AtLeast are void for a log with so
+// stepLookedLikeDowntime reports whether the bounds of Kept and AtLeast are void for a log with so
 // many replicas. A node that starts with a wrong clock has no monotonic clock to compare it with,
 // and one such node is outvoted only if the log has other replicas.
-func (w *World) StepLookedLikeDowntime(replicas uint32) bool {
+func (w *World) stepLookedLikeDowntime(replicas uint32) bool {
 	unaware := len(w.clockFaults.unaware)
 	isOutvoted := unaware == 0 || (unaware == 1 && w.Founded > 2 && replicas != 1)
-	return w.Excused(StartedWithWrongClocks, !w.clocksHold(replicas) && !isOutvoted)
+	return w.Excused(startedWithWrongClocks, !w.clocksHold(replicas) && !isOutvoted)
 }

@@ -82,8 +82,8 @@ func (w *World) NotePlan(plan *call.RecoveryStatus) {
 
 func (w *World) mayLackChunks() bool {
 	b := w.Objects
-	return w.wasSetBack() || w.Excused(RecoveryLosesChunks, b.ChunksLost) ||
-		w.Excused(RestoreLacksObjects, b.Restored && b.Damaged)
+	return w.wasSetBack() || w.Excused(recoveryLosesChunks, b.ChunksLost) ||
+		w.Excused(restoreLacksObjects, b.Restored && b.Damaged)
 }
 
 // check runs after a replica of any partition has applied entries.

@@ -12,13 +12,13 @@ type Excuse struct {
 
 // The excuses. Their names say which checks are off, and why.
 var (
-	UnsupportedClocks = Excuse{"deadlines of timed work: no majority of good clocks", "operations/cluster.md",
+	unsupportedClocks = Excuse{"deadlines of timed work: no majority of good clocks", "operations/cluster.md",
 		"Keep the nodes' clocks within 5 seconds of each other."}
-	StartedWithWrongClocks = Excuse{"lower bounds on ages: nodes started with wrong clocks", "operations/cluster.md",
+	startedWithWrongClocks = Excuse{"lower bounds on ages: nodes started with wrong clocks", "operations/cluster.md",
 		"the difference looks like downtime, and **retention deletes messages early**"}
-	DeletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
+	deletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
 		"The groups that such a node leads keep serving clients, but delete nothing by age"}
-	DelayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
+	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
 	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
 		"or its clocks differed by more than 5 seconds"}
@@ -26,17 +26,17 @@ var (
 		"two handlers of a key can still overlap if a late ack without delivery IDs"}
 	LeaderNamedInIsolation = Excuse{"one Kafka leader per epoch, in an isolated node's responses", "reference/kafka.md",
 		"While a node cannot reach a metadata quorum, it can name another leader without a new epoch"}
-	DeletionWarningLasts = Excuse{"no warning of an earlier deletion from a compacted topic", "reference/storage.md",
+	deletionWarningLasts = Excuse{"no warning of an earlier deletion from a compacted topic", "reference/storage.md",
 		"`tapedeck topic get` warns for a day or until the leader changes"}
 	OverloadDelaysFailover = Excuse{"failover time, right after an overload", "operations/networking.md",
 		"a failover can take up to 10 s longer"}
 	BreakerSavesAttempts = Excuse{"lower bound on a share group's delivery counts: a circuit breaker has opened",
 		"guides/failing-consumers.md", "While it is open, failures use no attempts."}
-	DirectoriesSetBack = Excuse{"history of chunks, retention and transfers: all directories were set back",
+	directoriesSetBack = Excuse{"history of chunks, retention and transfers: all directories were set back",
 		"operations/backup.md", "The older directories may refer to objects that the cluster has deleted since."}
-	RestoreLacksObjects = Excuse{"chunks outlive their references: a restore from a damaged backup",
+	restoreLacksObjects = Excuse{"chunks outlive their references: a restore from a damaged backup",
 		"operations/backup.md", "A restore warns if a listed object is missing or truncated."}
-	RecoveryLosesChunks = Excuse{"chunks outlive their references: a recovery's plan has reported their loss",
+	recoveryLosesChunks = Excuse{"chunks outlive their references: a recovery's plan has reported their loss",
 		"reference/storage.md", "Without a backup, their surviving copies may not match"}
 	SpaceRunsOutInPublish = Excuse{"a publish on a filling disk gets a definite answer: another replica is down",
 		"reference/storage.md", "If other replicas are down too, the publish ends with `UNKNOWN_OUTCOME`"}
@@ -51,10 +51,10 @@ var (
 	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/scheduled.md",
 		"A time in the past means now."}
 
-	// Excuses lists them all.
-	Excuses = []Excuse{UnsupportedClocks, StartedWithWrongClocks, DeletionByAgePauses, DelayShifts, RestoreWarnsOfClocks,
-		MemberWithoutHandover, LeaderNamedInIsolation, DeletionWarningLasts, OverloadDelaysFailover,
-		BreakerSavesAttempts, DirectoriesSetBack, RestoreLacksObjects, RecoveryLosesChunks, SpaceRunsOutInPublish,
+	// excuses lists them all.
+	excuses = []Excuse{unsupportedClocks, startedWithWrongClocks, deletionByAgePauses, delayShifts, RestoreWarnsOfClocks,
+		MemberWithoutHandover, LeaderNamedInIsolation, deletionWarningLasts, OverloadDelaysFailover,
+		BreakerSavesAttempts, directoriesSetBack, restoreLacksObjects, recoveryLosesChunks, SpaceRunsOutInPublish,
 		PageStaysLost, HeartbeatArrivesLate, HungClientNacks, LeasesAreThrottled, PastTimeMeansNow}
 )
 
@@ -66,4 +66,4 @@ func (w *World) Excused(e Excuse, applies bool) bool {
 	return applies
 }
 
-func (w *World) wasSetBack() bool { return w.Excused(DirectoriesSetBack, w.Objects.RolledBack) }
+func (w *World) wasSetBack() bool { return w.Excused(directoriesSetBack, w.Objects.RolledBack) }

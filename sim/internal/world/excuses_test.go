@@ -7,7 +7,7 @@ import (
 )
 
 func TestTheManualAllowsEveryExcuse(t *testing.T) {
-	for _, e := range Excuses {
+	for _, e := range excuses {
 		page, err := os.ReadFile("../../../docs/" + e.Page)
 		if err != nil {
 			t.Fatal(err)

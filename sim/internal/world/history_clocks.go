@@ -8,10 +8,10 @@ func (r *Recorder) ExcuseUndetectableSteps() {
 		if c == nil {
 			continue
 		}
-		if r.World.StepLookedLikeDowntime(uint32(r.World.Founded)) {
+		if r.World.stepLookedLikeDowntime(uint32(r.World.Founded)) {
 			c.Unused = 0
 		}
-		if r.World.StepLookedLikeDowntime(r.replicas[c.Topic]) {
+		if r.World.stepLookedLikeDowntime(r.replicas[c.Topic]) {
 			c.Kept = 0
 		}
 	}

@@ -66,7 +66,7 @@ func (c simulatedCluster) MinRetention(topic *call.CreateTopic) checker.Moment {
 }
 
 func (c simulatedCluster) MinDelay(requested time.Duration) checker.Moment {
-	return c.World.GuaranteedDelay(requested)
+	return c.World.guaranteedDelay(requested)
 }
 
 func (c simulatedCluster) Subscription(s *model.SubscriptionSettings) callhistory.Guarantees {

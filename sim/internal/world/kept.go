@@ -20,7 +20,7 @@ func (w *World) Kept(s *model.TopicSettings) checker.Moment {
 }
 
 // AtLeast is how long a time of a log with so many replicas takes at least, unless
-// StepLookedLikeDowntime says otherwise at the end of the run.
+// stepLookedLikeDowntime says otherwise at the end of the run.
 func (w *World) AtLeast(d time.Duration, replicas uint32) checker.Moment {
 	skew := cmp.Or(w.Opts.Timing.MaxSkew, model.DefaultMaxSkew)
 	if w.Opts.Clock.MaxOffset <= 100*time.Millisecond && w.Opts.WrongClocks() == 0 {
@@ -37,7 +37,7 @@ func (w *World) AtLeast(d time.Duration, replicas uint32) checker.Moment {
 
 // LacksGoodClocks reports whether the run is beyond what the manual supports. Then nothing that waits for a time has a
 // deadline.
-func (w *World) LacksGoodClocks() bool { return w.Excused(UnsupportedClocks, w.UnsupportedClocks) }
+func (w *World) LacksGoodClocks() bool { return w.Excused(unsupportedClocks, w.UnsupportedClocks) }
 
 // HadWrongClock reports whether any clock may have been off by more than the nodes tolerate.
 func (w *World) HadWrongClock() bool { return w.UnsupportedClocks || w.Opts.WrongClocks() > 0 }
@@ -45,7 +45,7 @@ func (w *World) HadWrongClock() bool { return w.UnsupportedClocks || w.Opts.Wron
 // MayPauseDeletion reports whether a group need not delete anything by its age now.
 func (w *World) MayPauseDeletion(g model.GroupID) bool {
 	leader := w.LeaderOf(g)
-	return w.LacksGoodClocks() || w.Excused(DeletionByAgePauses, leader != nil && leader.Clock.Jumped() != 0)
+	return w.LacksGoodClocks() || w.Excused(deletionByAgePauses, leader != nil && leader.Clock.Jumped() != 0)
 }
 
 // clocksHold says that one clock is wrong at most, and that whoever leads such a topic
@@ -55,10 +55,10 @@ func (w *World) clocksHold(replicas uint32) bool {
 	return most == 0 || most == 1 && w.Founded > 2 && replicas != 1
 }
 
-// GuaranteedDelay returns the part of a nack's delay that must hold under any fault of this
+// guaranteedDelay returns the part of a nack's delay that must hold under any fault of this
 // run. A new leader resumes a delay by its wall clock.
-func (w *World) GuaranteedDelay(delay time.Duration) checker.Moment {
-	if delay <= 0 || w.Excused(DelayShifts, w.Opts.WrongClocks() > 0) {
+func (w *World) guaranteedDelay(delay time.Duration) checker.Moment {
+	if delay <= 0 || w.Excused(delayShifts, w.Opts.WrongClocks() > 0) {
 		return 0
 	}
 	drift := (w.Loop.Now + delay) / million * time.Duration(w.Opts.Clock.MaxDrift)

@@ -25,7 +25,7 @@ const (
 var objectProbes = []string{probeStoreOutage, probeStoreSlow, probeCacheFull,
 	probeObjectDeleted, probeTopicSwept, probeEvictedInCopy,
 	ProbeRestored, ProbeRestoredTwice, ProbeCursorClamped, probeSourceDeleted,
-	ProbeCopyIncomplete, ProbeRolledBack, ProbeWritesRefused, ProbeOwnedDeleted,
+	ProbeCopyIncomplete, probeRolledBack, ProbeWritesRefused, ProbeOwnedDeleted,
 	string(simstore.Failure), string(simstore.LostResponse), string(simstore.LatePut), string(simstore.LateDelete),
 	string(simstore.CorruptPut), string(simstore.ShortRead), string(simstore.CorruptRead), string(simstore.StaleListing)}
 

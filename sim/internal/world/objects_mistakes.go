@@ -19,7 +19,7 @@ import (
 // Probes of an operator's mistakes with the object store.
 const (
 	ProbeCopyIncomplete = "copy of a live store lacks objects"
-	ProbeRolledBack     = "all directories set back"
+	probeRolledBack     = "all directories set back"
 	ProbeWritesRefused  = "store refuses writes"
 	ProbeOwnedDeleted   = "topics of an owned source deleted"
 )
@@ -200,7 +200,7 @@ func (w *World) RollBack(disks ColdCopy) {
 	w.stopAll()
 	w.Run(downtime, nil)
 	w.Fault("all", KindNotice, "all directories are set back")
-	w.Probe(ProbeRolledBack)
+	w.Probe(probeRolledBack)
 	for i, n := range w.Nodes {
 		n.Disk = disks[i].Clone()
 	}

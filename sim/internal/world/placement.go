@@ -72,8 +72,8 @@ func (n *Node) placement() core.Placement {
 	return p
 }
 
-// Reconciles reports whether the reconciler decides placement.
-func (w *World) Reconciles() bool {
+// reconciles reports whether the reconciler decides placement.
+func (w *World) reconciles() bool {
 	return w.Opts.Operator.Placement.RepairAfter > 0
 }
 
@@ -83,7 +83,7 @@ func (w *World) checkPlacement(cluster uint64, cat call.Catalog) {
 		*p = Placement{cluster: cluster, nodes: map[model.NodeID]*model.Node{}, groups: map[model.GroupID]*model.Group{},
 			downSince: map[model.NodeID]time.Duration{}, moves: map[model.GroupID]int{}}
 	}
-	if cat.Version() <= p.version || !w.Reconciles() {
+	if cat.Version() <= p.version || !w.reconciles() {
 		return
 	}
 	severalEntries := cat.Version() > p.version+1
@@ -194,7 +194,7 @@ func (w *World) checkFinishedChange(old, g *model.Group) {
 // It does not rely on the reconciler's own view of that.
 func (w *World) Unbalanced() string {
 	cat, why := w.Catalog()
-	if why != "" || !w.Reconciles() {
+	if why != "" || !w.reconciles() {
 		return why
 	}
 	racks, replicas := map[model.NodeID]string{}, map[model.NodeID]int{}

@@ -7,8 +7,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/replica"
 )
 
-// ReadyMeansCaughtUp names the check that a node which becomes ready has what was committed well before it started.
-const ReadyMeansCaughtUp = "a ready node has caught up"
+// readyMeansCaughtUp names the check that a node which becomes ready has what was committed well before it started.
+const readyMeansCaughtUp = "a ready node has caught up"
 
 // inSyncSlack is more than a replica may lag while its leader finds it in sync.
 const inSyncSlack = 3 * time.Second
@@ -91,7 +91,7 @@ func (v *Invariants) checkReadiness(n *Node) {
 			continue
 		}
 		if last := shard.Replica(g.ID).View().Last; last < owed[g.ID] {
-			v.w.Violate(ReadyMeansCaughtUp, "%s is ready with entry %d of group %d; entry %d was committed before it started",
+			v.w.Violate(readyMeansCaughtUp, "%s is ready with entry %d of group %d; entry %d was committed before it started",
 				n.ID, last, g.ID, owed[g.ID])
 		}
 	}

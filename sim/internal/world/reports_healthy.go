@@ -61,7 +61,7 @@ func topicProblem(w *World, r *call.GetTopicResult) string {
 	}
 	for _, p := range partitions {
 		warnings := slices.DeleteFunc(slices.Clone(p.Warnings), func(warning string) bool {
-			return w.Excused(DeletionWarningLasts, strings.HasPrefix(warning, "compaction has enlarged")) ||
+			return w.Excused(deletionWarningLasts, strings.HasPrefix(warning, "compaction has enlarged")) ||
 				(strings.Contains(warning, "clock") && w.LacksGoodClocks())
 		})
 		switch {

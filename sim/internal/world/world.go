@@ -63,7 +63,7 @@ type World struct {
 	FlagMistake    FlagMistake
 	clockFaults    clockFaults
 	skipped        skippedTime
-	// UnsupportedClocks says that this cluster, or the one that it was restored from, may lack a majority of good clocks.
+	// unsupportedClocks says that this cluster, or the one that it was restored from, may lack a majority of good clocks.
 	UnsupportedClocks bool
 	UsedExcuses       []string // by name
 	// Tap, if not nil, sees each operation of a node and decides its fate.

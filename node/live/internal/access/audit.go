@@ -15,14 +15,14 @@ import (
 // its own limit per event type, and for changes per action, so a flood of denials or offset commits
 // cannot hide another change. The caller must call Flush once per second.
 
-// AuditEvent is the type of a record.
-type AuditEvent string
+// auditEvent is the type of a record.
+type auditEvent string
 
 // Events.
 const (
-	AuditUnauthenticated AuditEvent = "unauthenticated"
-	AuditDenied          AuditEvent = "denied"
-	AuditChange          AuditEvent = "change"
+	auditUnauthenticated auditEvent = "unauthenticated"
+	auditDenied          auditEvent = "denied"
+	auditChange          auditEvent = "change"
 )
 
 // Limits between two calls of Flush.
@@ -37,41 +37,41 @@ const (
 	maxTokenBytes = 64 << 10
 )
 
-// AuditRecord is one entry of the audit log.
-type AuditRecord struct {
-	Event                                             AuditEvent
+// auditRecord is one entry of the audit log.
+type auditRecord struct {
+	Event                                             auditEvent
 	Principal, TokenID, Remote, Action, Detail, Error string
 }
 
-// AuditLog is a rate-limited audit log. It is safe for concurrent use.
-type AuditLog struct {
+// auditLog is a rate-limited audit log. It is safe for concurrent use.
+type auditLog struct {
 	handler  slog.Handler
-	redactor Redactor
+	redactor redactor
 	failures atomic.Uint64
 	failing  atomic.Bool
 
 	mu     sync.Mutex
-	counts map[AuditEvent]map[source]int
+	counts map[auditEvent]map[source]int
 }
 
 // source is what a limit applies to. Only changes have an action.
 type source struct{ principal, action string }
 
-// NewAudit returns a log that writes to a handler.
-func NewAudit(h slog.Handler, r Redactor) *AuditLog {
-	return &AuditLog{handler: h, redactor: r, counts: map[AuditEvent]map[source]int{}}
+// newAudit returns a log that writes to a handler.
+func newAudit(h slog.Handler, r redactor) *auditLog {
+	return &auditLog{handler: h, redactor: r, counts: map[auditEvent]map[source]int{}}
 }
 
-func (e AuditEvent) limit() int {
-	if e == AuditChange {
+func (e auditEvent) limit() int {
+	if e == auditChange {
 		return maxChanges
 	}
 	return maxDenials
 }
 
-func (l *AuditLog) admit(r AuditRecord) bool {
+func (l *auditLog) admit(r auditRecord) bool {
 	from := source{principal: r.Principal}
-	if r.Event == AuditChange {
+	if r.Event == auditChange {
 		from.action = r.Action
 	}
 	l.mu.Lock()
@@ -88,7 +88,7 @@ func (l *AuditLog) admit(r AuditRecord) bool {
 }
 
 // Write logs a record unless its principal has reached the limit.
-func (l *AuditLog) Write(r AuditRecord) {
+func (l *auditLog) Write(r auditRecord) {
 	if !l.admit(r) {
 		return
 	}
@@ -104,10 +104,10 @@ func (l *AuditLog) Write(r AuditRecord) {
 }
 
 // Flush resets the limits. It logs and returns the number of records that they suppressed.
-func (l *AuditLog) Flush() (suppressed int) {
+func (l *auditLog) Flush() (suppressed int) {
 	l.mu.Lock()
 	all := l.counts
-	l.counts = map[AuditEvent]map[source]int{}
+	l.counts = map[auditEvent]map[source]int{}
 	l.mu.Unlock()
 	for event, counts := range all {
 		for from, count := range counts {
@@ -127,12 +127,12 @@ func (l *AuditLog) Flush() (suppressed int) {
 }
 
 // Failures returns the number of records that the handler could not write.
-func (l *AuditLog) Failures() uint64 { return l.failures.Load() }
+func (l *auditLog) Failures() uint64 { return l.failures.Load() }
 
 // Failing reports whether the handler could not write the last record.
-func (l *AuditLog) Failing() bool { return l.failing.Load() }
+func (l *auditLog) Failing() bool { return l.failing.Load() }
 
-func (l *AuditLog) emit(args ...any) {
+func (l *auditLog) emit(args ...any) {
 	r := slog.NewRecord(time.Now(), slog.LevelInfo, "audit", 0)
 	r.Add(args...)
 	err := l.handler.Handle(context.Background(), r)

@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// DescribeForAudit returns a call's name and, for a change, its arguments.
-func DescribeForAudit(c call.Client) (action, detail string) {
+// describeForAudit returns a call's name and, for a change, its arguments.
+func describeForAudit(c call.Client) (action, detail string) {
 	var request any = c
 	if admin, ok := c.(*call.Admin); ok {
 		request = admin.Request
@@ -21,7 +21,7 @@ func DescribeForAudit(c call.Client) (action, detail string) {
 	case *call.CheckAccess:
 		return r.Action, ""
 	case *call.WithOptions:
-		action, detail = DescribeForAudit(&call.Admin{Request: r.Request})
+		action, detail = describeForAudit(&call.Admin{Request: r.Request})
 		return action, strings.Join(append([]string{detail}, fields("Options.", reflect.ValueOf(r.Options))...), " ")
 	case *call.ChangePolicy:
 		return describePolicyChange(&r.Change)

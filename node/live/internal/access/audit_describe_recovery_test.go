@@ -8,7 +8,7 @@ import (
 )
 
 func TestARecoveryIsAuditedWithItsNodes(t *testing.T) {
-	action, detail := DescribeForAudit(&call.RecoverCluster{Lost: []model.NodeID{"n2", "n3"}, Confirm: true})
+	action, detail := describeForAudit(&call.RecoverCluster{Lost: []model.NodeID{"n2", "n3"}, Confirm: true})
 	if action != "RecoverCluster" || detail != "Lost=[n2 n3] Confirm=true" {
 		t.Errorf("got %q with %q", action, detail)
 	}

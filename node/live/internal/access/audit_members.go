@@ -6,15 +6,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// AuditMembers detects nodes that join, or rejoin with an empty data directory. It is not safe for concurrent use.
-type AuditMembers struct{ disks map[model.NodeID]model.DiskID }
+// auditMembers detects nodes that join, or rejoin with an empty data directory. It is not safe for concurrent use.
+type auditMembers struct{ disks map[model.NodeID]model.DiskID }
 
-// Update returns a record for each node that has joined since the previous call. The first call returns none.
-func (m *AuditMembers) Update(nodes []*model.Node) (joins []AuditRecord) {
+// update returns a record for each node that has joined since the previous call. The first call returns none.
+func (m *auditMembers) update(nodes []*model.Node) (joins []auditRecord) {
 	disks := make(map[model.NodeID]model.DiskID, len(nodes))
 	for _, n := range nodes {
 		if disks[n.ID] = n.Disk; m.disks != nil && m.disks[n.ID] != n.Disk {
-			joins = append(joins, AuditRecord{Event: AuditChange, Principal: "node:" + string(n.ID), Action: "JoinCluster",
+			joins = append(joins, auditRecord{Event: auditChange, Principal: "node:" + string(n.ID), Action: "JoinCluster",
 				Detail: fmt.Sprintf("Address=%s Disk=%x", n.Address, uint64(n.Disk))})
 		}
 	}

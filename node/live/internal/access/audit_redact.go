@@ -16,14 +16,14 @@ const redacted = "REDACTED"
 var secret = regexp.MustCompile(
 	`tdk_[A-Z2-7]+|eyJ[\w-]+\.[\w-]+\.[\w-]*|whsec_[\w+/=-]+|\w+://[^\s/@:]*:[^\s/]*@`)
 
-// Redactor removes tokens from texts. The zero value knows only those that it can recognize by their form.
-type Redactor struct {
+// redactor removes tokens from texts. The zero value knows only those that it can recognize by their form.
+type redactor struct {
 	// Secrets, if set, returns the other tokens that are valid now.
 	Secrets func() []string
 }
 
 // Text returns the text without tokens.
-func (r Redactor) Text(text string) string {
+func (r redactor) Text(text string) string {
 	if r.Secrets != nil {
 		for _, s := range r.Secrets() {
 			quoted := strconv.Quote(s)
@@ -34,9 +34,9 @@ func (r Redactor) Text(text string) string {
 }
 
 // Handler returns a log handler that passes records on without tokens.
-func (r Redactor) Handler(next slog.Handler) slog.Handler { return redactingHandler{next, r} }
+func (r redactor) Handler(next slog.Handler) slog.Handler { return redactingHandler{next, r} }
 
-func (r Redactor) attr(a slog.Attr) slog.Attr {
+func (r redactor) attr(a slog.Attr) slog.Attr {
 	if v := a.Value.Resolve(); v.Kind() == slog.KindString || v.Kind() == slog.KindAny {
 		text := fmt.Sprint(v.Any())
 		if clean := r.Text(text); clean != text {
@@ -48,7 +48,7 @@ func (r Redactor) attr(a slog.Attr) slog.Attr {
 
 type redactingHandler struct {
 	slog.Handler
-	redactor Redactor
+	redactor redactor
 }
 
 func (h redactingHandler) Handle(ctx context.Context, r slog.Record) error {

@@ -10,12 +10,12 @@ import (
 
 func TestFloodIsBoundedAndHidesNoChange(t *testing.T) {
 	var out strings.Builder
-	l := NewAudit(slog.NewTextHandler(&out, nil), Redactor{})
+	l := newAudit(slog.NewTextHandler(&out, nil), redactor{})
 	const denials = 20_000
 	for i := range denials {
-		l.Write(AuditRecord{Event: AuditDenied, Principal: strconv.Itoa(i / 20)})
+		l.Write(auditRecord{Event: auditDenied, Principal: strconv.Itoa(i / 20)})
 	}
-	l.Write(AuditRecord{Event: AuditChange, Principal: "0", Detail: strings.Repeat("x\n", 1<<20)})
+	l.Write(auditRecord{Event: auditChange, Principal: "0", Detail: strings.Repeat("x\n", 1<<20)})
 	logged := strings.Count(out.String(), "event=denied")
 	if logged != (maxSources+1)*maxDenials || strings.Count(out.String(), "\n") != logged+1 || out.Len() > 1<<18 {
 		t.Errorf("logged %d denials in %d bytes", logged, out.Len())
@@ -27,11 +27,11 @@ func TestFloodIsBoundedAndHidesNoChange(t *testing.T) {
 
 func TestAFloodOfCommitsHidesNoOtherChange(t *testing.T) {
 	var out strings.Builder
-	l := NewAudit(slog.NewTextHandler(&out, nil), Redactor{})
+	l := newAudit(slog.NewTextHandler(&out, nil), redactor{})
 	for range maxChanges + 7 {
-		l.Write(AuditRecord{Event: AuditChange, Principal: "p", Action: "CommitOffsets"})
+		l.Write(auditRecord{Event: auditChange, Principal: "p", Action: "CommitOffsets"})
 	}
-	l.Write(AuditRecord{Event: AuditChange, Principal: "p", Action: "DeleteTopic"})
+	l.Write(auditRecord{Event: auditChange, Principal: "p", Action: "DeleteTopic"})
 	l.Flush()
 	for _, want := range []string{"action=DeleteTopic", "principal=p suppressed=7 action=CommitOffsets"} {
 		if !strings.Contains(out.String(), want) {
@@ -42,9 +42,9 @@ func TestAFloodOfCommitsHidesNoOtherChange(t *testing.T) {
 
 func TestALogFailsUntilARecordIsWritten(t *testing.T) {
 	out := &fillingDisk{full: true}
-	l := NewAudit(slog.NewTextHandler(out, nil), Redactor{})
+	l := newAudit(slog.NewTextHandler(out, nil), redactor{})
 	for _, out.full = range []bool{true, false} {
-		l.Write(AuditRecord{Event: AuditChange})
+		l.Write(auditRecord{Event: auditChange})
 		if l.Failing() != out.full || l.Failures() != 1 {
 			t.Errorf("full %v: failing %v after %d failures", out.full, l.Failing(), l.Failures())
 		}

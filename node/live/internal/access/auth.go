@@ -45,9 +45,9 @@ type authenticator struct {
 	maxLag time.Duration
 	files  []*builtinTokens
 	oidc   *OIDC // nil: not configured
-	audit  *AuditLog
+	audit  *auditLog
 
-	members AuditMembers // used only on the event loop
+	members auditMembers // used only on the event loop
 
 	policy  atomic.Pointer[auth.Policy] // from the last sync
 	pending atomic.Pointer[policySync]  // the sync that starts next
@@ -61,7 +61,7 @@ type authenticator struct {
 
 // builtinTokens are the tokens of one file.
 type builtinTokens struct {
-	TokenFile
+	tokenFile
 	permission auth.Permission
 	failing    bool
 }
@@ -144,7 +144,7 @@ func (g *Guard) load() error {
 	c := cfg.Auth
 	switch {
 	case c == nil:
-		cfg.Log = slog.New(Redactor{}.Handler(cfg.Log.Handler()))
+		cfg.Log = slog.New(redactor{}.Handler(cfg.Log.Handler()))
 		return nil
 	case cfg.DisableAuth:
 		return errors.New("--disable-auth cannot be combined with --admin-token-file or other authentication flags")
@@ -162,16 +162,16 @@ func (g *Guard) load() error {
 	a.synced.Store(new(time.Now()))
 	// Monitor comes first, so that a token in both files gets the lower permission.
 	err := errors.Join(a.addFile(c.MonitorTokenFile, auth.Monitor), a.addFile(c.AdminTokenFile, auth.Admin))
-	redactor := Redactor{Secrets: a.secrets}
+	redactor := redactor{Secrets: a.secrets}
 	cfg.Log = slog.New(redactor.Handler(cfg.Log.Handler()))
 	log := cfg.Log.With("node", cfg.ID)
-	oidc := OIDCConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
+	oidc := oidcConfig{Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, Claim: c.OIDCClaim, CAFile: c.OIDCCAFile,
 		JWKSURL: c.OIDCJWKSURL, JWKSTokenFile: c.OIDCJWKSTokenFile, TrustEmail: c.OIDCTrustEmail,
 		GroupsClaim: c.OIDCGroupsClaim, GroupsSeparator: c.OIDCGroupsSeparator}
-	if err == nil && oidc != (OIDCConfig{}) {
-		a.oidc, err = NewOIDC(oidc, log)
+	if err == nil && oidc != (oidcConfig{}) {
+		a.oidc, err = newOIDC(oidc, log)
 	}
-	a.audit, g.auth = NewAudit(log.Handler(), redactor), a
+	a.audit, g.auth = newAudit(log.Handler(), redactor), a
 	return err
 }
 
@@ -186,7 +186,7 @@ func (a *authenticator) addFile(path string, p auth.Permission) error {
 	if path == "" {
 		return nil
 	}
-	f := &builtinTokens{TokenFile: TokenFile{Path: path}, permission: p}
+	f := &builtinTokens{tokenFile: tokenFile{Path: path}, permission: p}
 	if _, err := f.Load(); err != nil {
 		return fmt.Errorf("%s token file: %w", p, err)
 	}

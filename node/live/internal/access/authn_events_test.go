@@ -11,7 +11,7 @@ import (
 )
 
 func TestALogoutTokenIsNoLogin(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	logout := claims{"http://schemas.openid.net/event/backchannel-logout": claims{}}
 	f.expect(model.Unauthenticated, claims{"events": logout})
 	f.expect(accepted, claims{"events": []string{"a claim of the user's own"}})

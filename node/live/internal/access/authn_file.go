@@ -20,24 +20,24 @@ const (
 	maxFileBytes  = 64 << 10
 )
 
-// TokenFile holds the tokens in a file, one per line. It is safe for concurrent use.
-type TokenFile struct {
+// tokenFile holds the tokens in a file, one per line. It is safe for concurrent use.
+type tokenFile struct {
 	Path   string
 	hashes atomic.Pointer[[]auth.Hash]
 	tokens atomic.Pointer[[]string]
 }
 
 // Secrets returns the tokens of the last successful Load, so that logs can omit them.
-func (f *TokenFile) Secrets() []string { return *f.tokens.Load() }
+func (f *tokenFile) Secrets() []string { return *f.tokens.Load() }
 
 // Contains reports whether the file had the token at the last successful Load.
-func (f *TokenFile) Contains(h auth.Hash) bool {
+func (f *tokenFile) Contains(h auth.Hash) bool {
 	hashes := f.hashes.Load()
 	return hashes != nil && slices.Contains(*hashes, h)
 }
 
 // Load reads the file and reports whether its tokens changed. After an error the earlier tokens stay valid.
-func (f *TokenFile) Load() (changed bool, err error) {
+func (f *tokenFile) Load() (changed bool, err error) {
 	text, err := readFile(f.Path, maxFileBytes)
 	if err != nil {
 		return false, err

@@ -8,7 +8,7 @@ import (
 )
 
 // groupsOf reads the groups in a claim. Issuers leave the claim out for a user without groups.
-func (c OIDCConfig) groupsOf(claims map[string]any) (groups auth.Groups, omitted bool, _ error) {
+func (c oidcConfig) groupsOf(claims map[string]any) (groups auth.Groups, omitted bool, _ error) {
 	if c.GroupsClaim == "" {
 		return "", false, nil
 	}
@@ -41,7 +41,7 @@ func (c OIDCConfig) groupsOf(claims map[string]any) (groups auth.Groups, omitted
 
 // splitGroups needs the operator's word. Some issuers send a single group without a list, and the group "x,admins"
 // must not pass for admins.
-func (c OIDCConfig) splitGroups(text string) (names []string) {
+func (c oidcConfig) splitGroups(text string) (names []string) {
 	if c.GroupsSeparator == "" {
 		return []string{text}
 	}

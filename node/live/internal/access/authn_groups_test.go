@@ -54,7 +54,7 @@ func TestTheTokensOfCommonIssuers(t *testing.T) {
 			token: claims{"groups": []string{"x,admins"}}},
 		"a user without groups": {claim: "groups"},
 	} {
-		f := newFixture(t, OIDCConfig{GroupsClaim: c.claim, GroupsSeparator: c.separator})
+		f := newFixture(t, oidcConfig{GroupsClaim: c.claim, GroupsSeparator: c.separator})
 		caller, err := f.verify(f.sign(c.token))
 		var got []string
 		for _, principal := range caller.Groups.Principals() {
@@ -67,7 +67,7 @@ func TestTheTokensOfCommonIssuers(t *testing.T) {
 }
 
 func TestTheMostGroupsOfEntraIDFitInAToken(t *testing.T) {
-	f := newFixture(t, OIDCConfig{GroupsClaim: "groups"})
+	f := newFixture(t, oidcConfig{GroupsClaim: "groups"})
 	groups := make([]string, 200)
 	for i := range groups {
 		groups[i] = fmt.Sprintf("%036d", i)
@@ -79,7 +79,7 @@ func TestTheMostGroupsOfEntraIDFitInAToken(t *testing.T) {
 }
 
 func TestOnlyCognitosAccessTokensNeedNoAudience(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	f.expect(model.Unauthenticated, claims{"aud": nil})
 	f.expect(model.Unauthenticated, claims{"aud": nil, "client_id": "tapedeck"})
 	f.expect(model.Unauthenticated, claims{"aud": nil, "client_id": "other", "token_use": "access"})
@@ -87,7 +87,7 @@ func TestOnlyCognitosAccessTokensNeedNoAudience(t *testing.T) {
 }
 
 func TestAClaimWithoutNamesIsRefused(t *testing.T) {
-	f := newFixture(t, OIDCConfig{GroupsClaim: "groups"})
+	f := newFixture(t, oidcConfig{GroupsClaim: "groups"})
 	f.expect(model.Unauthenticated, claims{"groups": claims{"roles": []string{"a"}}})
 	f.expect(model.Unauthenticated, claims{"groups": claims{"account": claims{"roles": []string{"a"}}}})
 	f.expect(model.Unauthenticated, claims{"groups": []any{"a", 1}})

@@ -40,7 +40,7 @@ func withoutQuery(address string) string {
 
 // issuer downloads an issuer's keys. It is not safe for concurrent use.
 type issuer struct {
-	OIDCConfig
+	oidcConfig
 	discovered string // the URL of the key set
 }
 

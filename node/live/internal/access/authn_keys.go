@@ -65,8 +65,8 @@ type keyCache struct {
 	fetched  time.Time     // used only by the running attempt
 }
 
-func newKeyCache(cfg OIDCConfig, log *slog.Logger) *keyCache {
-	c := &keyCache{issuer: issuer{OIDCConfig: cfg}, log: log.With("issuer", cfg.Issuer), interval: fetchInterval}
+func newKeyCache(cfg oidcConfig, log *slog.Logger) *keyCache {
+	c := &keyCache{issuer: issuer{oidcConfig: cfg}, log: log.With("issuer", cfg.Issuer), interval: fetchInterval}
 	c.current.Store(new(keySet))
 	return c
 }

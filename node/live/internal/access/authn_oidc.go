@@ -24,15 +24,15 @@ const (
 	maxVerifiedGroupBytes = 16 << 20
 )
 
-// OIDCConfig holds the OIDC settings of live.AuthConfig, which describes them.
-type OIDCConfig struct {
+// oidcConfig holds the OIDC settings of live.AuthConfig, which describes them.
+type oidcConfig struct {
 	Issuer, Audience, Claim        string
 	CAFile, JWKSURL, JWKSTokenFile string
 	TrustEmail                     bool
 	GroupsClaim, GroupsSeparator   string
 }
 
-func (c OIDCConfig) validate() error {
+func (c oidcConfig) validate() error {
 	switch {
 	case c.Issuer == "" || c.JWKSURL == "" && !secureURL(c.Issuer):
 		return errors.New("the OIDC issuer must be an https URL, or an http URL on loopback")
@@ -47,14 +47,14 @@ func (c OIDCConfig) validate() error {
 	case c.GroupsSeparator != "" && c.GroupsClaim == "":
 		return errors.New("--oidc-groups-separator needs --oidc-groups-claim")
 	}
-	_, _, err := (&issuer{OIDCConfig: c}).newClient()
+	_, _, err := (&issuer{oidcConfig: c}).newClient()
 	return err
 }
 
 // OIDC verifies the JWTs of one issuer. It contacts the issuer on first use, so a node can start
 // during an outage of the issuer. It is safe for concurrent use.
 type OIDC struct {
-	cfg  OIDCConfig
+	cfg  oidcConfig
 	keys *keyCache
 
 	mu          sync.Mutex
@@ -67,8 +67,8 @@ type knownToken struct {
 	until  time.Time // when the keys that verified it expire
 }
 
-// NewOIDC returns a verifier that takes the principal from a claim, by default "sub".
-func NewOIDC(cfg OIDCConfig, log *slog.Logger) (*OIDC, error) {
+// newOIDC returns a verifier that takes the principal from a claim, by default "sub".
+func newOIDC(cfg oidcConfig, log *slog.Logger) (*OIDC, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
@@ -76,12 +76,12 @@ func NewOIDC(cfg OIDCConfig, log *slog.Logger) (*OIDC, error) {
 	return &OIDC{cfg: cfg, keys: newKeyCache(cfg, log), knownTokens: map[auth.Hash]knownToken{}}, nil
 }
 
-// FetchFailures returns the number of failed attempts to get the issuer's keys.
-func (o *OIDC) FetchFailures() uint64 { return o.keys.failures.Load() }
+// fetchFailures returns the number of failed attempts to get the issuer's keys.
+func (o *OIDC) fetchFailures() uint64 { return o.keys.failures.Load() }
 
-// CheckFetching reports whether the last attempt to get the issuer's keys has failed. It repeats an old attempt in the
+// checkFetching reports whether the last attempt to get the issuer's keys has failed. It repeats an old attempt in the
 // background, because otherwise only a token would, and the failure could be reported for ever.
-func (o *OIDC) CheckFetching() (failing bool) {
+func (o *OIDC) checkFetching() (failing bool) {
 	set := o.keys.current.Load()
 	if set.failed && time.Now().After(set.expires) {
 		o.keys.refresh()

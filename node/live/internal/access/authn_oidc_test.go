@@ -41,7 +41,7 @@ type fixture struct {
 	log      strings.Builder
 }
 
-func newFixture(t *testing.T, cfg OIDCConfig) *fixture {
+func newFixture(t *testing.T, cfg oidcConfig) *fixture {
 	public, key, _ := ed25519.GenerateKey(rand.Reader)
 	f := &fixture{t: t, key: key,
 		jwk: fmt.Sprintf(`{"kty":"OKP","crv":"Ed25519","kid":"k","x":%q}`, base64.RawURLEncoding.EncodeToString(public))}
@@ -54,10 +54,10 @@ func newFixture(t *testing.T, cfg OIDCConfig) *fixture {
 	return f
 }
 
-func (f *fixture) configure(cfg OIDCConfig) {
+func (f *fixture) configure(cfg oidcConfig) {
 	var err error
 	cfg.Audience = "tapedeck"
-	if f.oidc, err = NewOIDC(cfg, slog.New(slog.NewTextHandler(&f.log, nil))); err != nil {
+	if f.oidc, err = newOIDC(cfg, slog.New(slog.NewTextHandler(&f.log, nil))); err != nil {
 		f.t.Fatal(err)
 	}
 	f.oidc.keys.interval = 0
@@ -117,7 +117,7 @@ func (f *fixture) expectLog(text string) {
 
 func TestKeysSurviveAnOutage(t *testing.T) {
 	for _, response := range []string{"<html>Back soon</html>", `{"error":"maintenance"}`, `{"keys":[{"kty"`, "null", ""} {
-		f := newFixture(t, OIDCConfig{})
+		f := newFixture(t, oidcConfig{})
 		f.expect(accepted, nil)
 		f.keys.Store(response)
 		f.age()
@@ -133,7 +133,7 @@ func TestKeysSurviveAnOutage(t *testing.T) {
 }
 
 func TestAnUnknownKeyDuringAnOutageIsRetryable(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	f.expect(accepted, nil)
 	_, f.key, _ = ed25519.GenerateKey(rand.Reader)
 	f.keys.Store("<html>Back soon</html>")
@@ -143,12 +143,12 @@ func TestAnUnknownKeyDuringAnOutageIsRetryable(t *testing.T) {
 }
 
 func TestAnOutageIsReportedUntilItEndsWithoutFurtherTokens(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	f.keys.Store("")
 	f.expect(model.Unavailable, nil)
 	f.publish(f.jwk)
 	f.age()
-	if !f.oidc.CheckFetching() {
+	if !f.oidc.checkFetching() {
 		t.Error("the failure is not reported")
 	}
 	f.oidc.keys.mu.Lock()
@@ -157,13 +157,13 @@ func TestAnOutageIsReportedUntilItEndsWithoutFurtherTokens(t *testing.T) {
 	if attempt != nil {
 		<-attempt
 	}
-	if f.oidc.CheckFetching() {
+	if f.oidc.checkFetching() {
 		t.Error("the failure is still reported")
 	}
 }
 
 func TestWithdrawnKeysExpire(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	f.expect(accepted, nil)
 	f.publish()
 	f.age()
@@ -172,14 +172,14 @@ func TestWithdrawnKeysExpire(t *testing.T) {
 
 func TestUnusableKeysAreSkipped(t *testing.T) {
 	for _, other := range []string{`{"kty":"OKP","crv":"Ed448","x":"AA"}`, `{"kty":"RSA","alg":"RS256"}`, `7`} {
-		f := newFixture(t, OIDCConfig{})
+		f := newFixture(t, oidcConfig{})
 		f.publish(other, f.jwk)
 		f.expect(accepted, nil)
 	}
 }
 
 func TestTheKeySetMoves(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	f.expect(accepted, nil)
 	f.keysPath.Store("/v2/keys")
 	f.publish()
@@ -188,8 +188,8 @@ func TestTheKeySetMoves(t *testing.T) {
 }
 
 func TestEmailVerification(t *testing.T) {
-	strict := newFixture(t, OIDCConfig{Claim: "email"})
-	trusting := newFixture(t, OIDCConfig{Claim: "email", TrustEmail: true})
+	strict := newFixture(t, oidcConfig{Claim: "email"})
+	trusting := newFixture(t, oidcConfig{Claim: "email", TrustEmail: true})
 	strict.expect(model.Unauthenticated, nil)
 	trusting.expect(accepted, nil)
 	for _, f := range []*fixture{strict, trusting} {
@@ -212,7 +212,7 @@ func writeFile(t *testing.T, path, text string) string {
 
 // The API server has a private CA, another address than the issuer's name, and requires a token that rotates.
 func TestKubernetes(t *testing.T) {
-	f, dir := newFixture(t, OIDCConfig{}), t.TempDir()
+	f, dir := newFixture(t, oidcConfig{}), t.TempDir()
 	api := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer current" {
 			w.WriteHeader(http.StatusForbidden)
@@ -223,7 +223,7 @@ func TestKubernetes(t *testing.T) {
 	api.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	api.StartTLS()
 	defer api.Close()
-	cfg := OIDCConfig{Issuer: "kubernetes/serviceaccount", JWKSURL: api.URL + "/keys",
+	cfg := oidcConfig{Issuer: "kubernetes/serviceaccount", JWKSURL: api.URL + "/keys",
 		JWKSTokenFile: writeFile(t, filepath.Join(dir, "token"), "current\n")}
 	pod := claims{"iss": cfg.Issuer}
 	f.configure(cfg)
@@ -242,7 +242,7 @@ func TestKubernetes(t *testing.T) {
 }
 
 func TestTheTokenDoesNotFollowARedirect(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") == "" {
 			f.ServeHTTP(w, r)
@@ -251,22 +251,22 @@ func TestTheTokenDoesNotFollowARedirect(t *testing.T) {
 	defer other.Close()
 	first := httptest.NewServer(http.RedirectHandler(other.URL+"/keys", http.StatusFound))
 	defer first.Close()
-	f.configure(OIDCConfig{Issuer: f.URL, JWKSURL: first.URL,
+	f.configure(oidcConfig{Issuer: f.URL, JWKSURL: first.URL,
 		JWKSTokenFile: writeFile(t, filepath.Join(t.TempDir(), "token"), "secret")})
 	f.expect(accepted, nil)
 }
 
 func TestDiscoveryMustNameTheIssuer(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
-	f.configure(OIDCConfig{Issuer: f.URL + "/"})
+	f := newFixture(t, oidcConfig{})
+	f.configure(oidcConfig{Issuer: f.URL + "/"})
 	f.expect(model.Unavailable, claims{"iss": f.URL + "/"})
 	f.expectLog("must match it exactly")
 }
 
 func TestTheLogOmitsTheQueryOfAKeySetURL(t *testing.T) {
 	for _, response := range []string{"<html>", "{}", "", "no connection"} {
-		f := newFixture(t, OIDCConfig{})
-		f.configure(OIDCConfig{Issuer: f.URL, JWKSURL: f.URL + "/keys?signature=hunter2"})
+		f := newFixture(t, oidcConfig{})
+		f.configure(oidcConfig{Issuer: f.URL, JWKSURL: f.URL + "/keys?signature=hunter2"})
 		if f.keys.Store(response); response == "no connection" {
 			f.Close()
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 func TestARefusalNamesItsCause(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	withHeader := func(header string) string {
 		_, rest, _ := strings.Cut(f.sign(nil), ".")
 		return base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + rest
@@ -37,7 +37,7 @@ func TestARefusalNamesItsCause(t *testing.T) {
 }
 
 func TestAKeyWhoseCertificateHasANegativeSerialNumber(t *testing.T) {
-	f := newFixture(t, OIDCConfig{})
+	f := newFixture(t, oidcConfig{})
 	template := &x509.Certificate{SerialNumber: big.NewInt(0x7a7b7c7d)}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, f.key.Public(), f.key)
 	if err != nil {

@@ -152,26 +152,26 @@ func (g *Guard) AskAs(ctx context.Context, principal string, c call.Client, wait
 
 // record counts and audits a call that failed or is a change.
 func (a *authenticator) record(s *session, c call.Client, err *model.Error) {
-	r := AuditRecord{Event: AuditChange, Principal: s.Principal, TokenID: s.TokenID, Remote: s.remote}
+	r := auditRecord{Event: auditChange, Principal: s.Principal, TokenID: s.TokenID, Remote: s.remote}
 	if err != nil {
 		// Only the messages of denials are logged. Others can quote a filter.
 		switch r.Error = strings.TrimSpace(connect.Code(err.Code).String() + " " + string(err.Reason)); {
 		case err.Code == model.Unauthenticated:
-			r.Event, r.Error = AuditUnauthenticated, err.Message
+			r.Event, r.Error = auditUnauthenticated, err.Message
 		case err.Code == model.PermissionDenied:
-			r.Event, r.Error = AuditDenied, err.Message
+			r.Event, r.Error = auditDenied, err.Message
 		case err.Reason == model.ReasonThrottled && err.Field != "":
 			a.refusals.WithLabelValues(err.Field).Inc()
 		case err.Code == model.InvalidArgument:
 			return // nothing changed, and the arguments are arbitrary text
 		}
 	}
-	if r.Event != AuditChange {
+	if r.Event != auditChange {
 		a.refusals.WithLabelValues(string(r.Event)).Inc()
 	} else if !call.PropertiesOf(c).Audited() {
 		return
 	}
-	r.Action, r.Detail = DescribeForAudit(c)
+	r.Action, r.Detail = describeForAudit(c)
 	a.audit.Write(r)
 }
 

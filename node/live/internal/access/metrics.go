@@ -34,8 +34,8 @@ func (g *Guard) collect(to engine.Sink) {
 		age, lost = time.Since(*a.synced.Load()).Seconds(), float64(a.audit.Failures())
 		auditFails = a.audit.Failing()
 		if a.oidc != nil {
-			issuerFails = a.oidc.CheckFetching()
-			unfetched = float64(a.oidc.FetchFailures())
+			issuerFails = a.oidc.checkFetching()
+			unfetched = float64(a.oidc.fetchFailures())
 		}
 	}
 	to.Gauge("tapedeck_auth_enabled", "1 if this node requires authentication.")(engine.One(g.auth != nil))

@@ -91,7 +91,7 @@ func (g *Guard) maintainAuth() {
 				g.log.Warn("cannot reload a token file; its earlier tokens stay valid", "error", err)
 			}
 			if f.failing = err != nil; changed {
-				a.audit.Write(AuditRecord{Event: AuditChange, Action: "ReloadTokenFile", Detail: f.Path})
+				a.audit.Write(auditRecord{Event: auditChange, Action: "ReloadTokenFile", Detail: f.Path})
 			}
 		}
 		a.closeInvalid()
@@ -148,7 +148,7 @@ func (g *Guard) AwaitPolicy(ctx context.Context) {
 // AuditJoins logs the nodes that are new in the catalog. It must run on the event loop.
 func (g *Guard) AuditJoins(catalog call.Catalog) {
 	if g.auth != nil {
-		for _, join := range g.auth.members.Update(catalog.Nodes()) {
+		for _, join := range g.auth.members.update(catalog.Nodes()) {
 			g.auth.audit.Write(join)
 		}
 	}

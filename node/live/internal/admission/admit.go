@@ -62,7 +62,7 @@ func AdmitBody(ctx context.Context, data []byte, msg any, isJSON bool) error {
 	if err != nil || x == nil {
 		return err
 	}
-	return x.take(min(overhead, x.of.control.MaxOverhead()))
+	return x.take(min(overhead, x.of.control.maxOverhead()))
 }
 
 // AdmitRewrite authorizes and charges the rewriting of a JSON body, until release is called.
@@ -81,11 +81,11 @@ func AdmitRewrite(ctx context.Context, data []byte) (release func(), err error) 
 // admitFrame is AdmitBody for calls on upgraded connections.
 func (c *Control) admitFrame(data []byte, msg any) (int, error) {
 	overhead, err := decodedOverhead(data, msg, false)
-	return min(overhead, c.MaxOverhead()), err
+	return min(overhead, c.maxOverhead()), err
 }
 
-// MaxOverhead caps the charge for decoding a request, so that any valid request fits on an idle node.
-func (c *Control) MaxOverhead() int {
+// maxOverhead caps the charge for decoding a request, so that any valid request fits on an idle node.
+func (c *Control) maxOverhead() int {
 	return max(0, min(int(c.Budgets.RequestBytes/2), c.Requests.Largest()-ReadMaxBytes))
 }
 

@@ -22,8 +22,8 @@ func TestBudgetsFitTheirLimits(t *testing.T) {
 		sum := b.RequestBytes + b.ResponseBytes + b.PacketBytes + b.Core.SegmentQueueBytes +
 			int64(b.Core.RecentBytes+b.Core.JournalQueueBytes)
 		idle := New(b)
-		fits := idle.Requests.Hold(engine.Client{}).Take(ReadMaxBytes + idle.MaxOverhead())
-		if sum > memory/2 || !fits || int64(idle.MaxOverhead()) < b.RequestBytes/3 {
+		fits := idle.Requests.Hold(engine.Client{}).Take(ReadMaxBytes + idle.maxOverhead())
+		if sum > memory/2 || !fits || int64(idle.maxOverhead()) < b.RequestBytes/3 {
 			t.Errorf("%d bytes of memory: %+v", memory, b)
 		}
 	}

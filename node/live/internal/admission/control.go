@@ -49,7 +49,7 @@ func New(b Budgets) *Control {
 		Conversions: newBudget(b.conversionBytes(), b.RequestBytes/16),
 		Logins:      newBudget(b.loginBytes, 0),
 		Streams:     newBudget(int64(b.Streams)*StreamBytes, 0),
-		Decoder:     NewDecoder(int(b.DecoderBytes)),
+		Decoder:     newDecoder(int(b.DecoderBytes)),
 		turns:       turns{lines: map[lineKey]*line{}},
 	}
 	c.bodies.control = c

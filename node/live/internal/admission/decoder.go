@@ -65,8 +65,8 @@ type entry struct {
 	unpack func() ([]byte, error) // decompresses once; concurrent callers wait for the first
 }
 
-// NewDecoder returns a decoder that caches up to limit bytes.
-func NewDecoder(limit int) *Decoder { return &Decoder{limit: limit} }
+// newDecoder returns a decoder that caches up to limit bytes.
+func newDecoder(limit int) *Decoder { return &Decoder{limit: limit} }
 
 // Decompressed returns the size of all bodies that were decompressed so far.
 func (d *Decoder) Decompressed() int64 { return d.decompressed.Load() }

@@ -33,7 +33,7 @@ func wantDecompressed(t *testing.T, d *Decoder, times int64) {
 }
 
 func TestReadersShareABody(t *testing.T) {
-	d := NewDecoder(4 * size)
+	d := newDecoder(4 * size)
 	read(t, d, 'a')
 	if d.bytes != 0 {
 		t.Error("a batch that was used once is cached")
@@ -47,7 +47,7 @@ func TestReadersShareABody(t *testing.T) {
 }
 
 func TestLeastRecentlyUsedBodyIsEvicted(t *testing.T) {
-	d := NewDecoder(3 * size) // two bodies with their compressed forms
+	d := newDecoder(3 * size) // two bodies with their compressed forms
 	for _, fill := range []byte("aabacab") {
 		read(t, d, fill)
 		if d.bytes > d.limit {
@@ -59,7 +59,7 @@ func TestLeastRecentlyUsedBodyIsEvicted(t *testing.T) {
 
 func TestOversizedBodyStaysUntilTheCacheIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDecoder(size / 2)
+		d := newDecoder(size / 2)
 		for range 3 {
 			read(t, d, 'a')
 			<-time.After(idleTime / 2) // virtual time

@@ -16,8 +16,8 @@ import (
 // recent batches do not pass through it.
 
 const (
-	// RatePerCore is the read rate in bytes per second while messages are appended.
-	RatePerCore = 128 << 20
+	// ratePerCore is the read rate in bytes per second while messages are appended.
+	ratePerCore = 128 << 20
 	// catchUp more bytes may be read for each appended byte, so that consumers can overtake publishers.
 	catchUp = 8
 	// liveFor is how long after an append reads are paced.
@@ -41,7 +41,7 @@ type DeletionPacer struct {
 
 // NewDeletionPacer returns the pacer of a node with the given number of cores.
 func NewDeletionPacer(cores int, delayed func(time.Duration)) *DeletionPacer {
-	return &DeletionPacer{rate: float64(cores) * RatePerCore, delayed: delayed}
+	return &DeletionPacer{rate: float64(cores) * ratePerCore, delayed: delayed}
 }
 
 func (p *DeletionPacer) cost(bytes int) time.Duration {

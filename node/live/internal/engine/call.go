@@ -122,8 +122,8 @@ func BoundWait(ctx context.Context, wait time.Duration) time.Duration {
 // DefaultRetry is the hint of retryable errors whose origin gave none.
 const DefaultRetry = 100 * time.Millisecond
 
-// MetaLeader returns the metadata leader in a view of the cluster, or "".
-func MetaLeader(r *call.GetClusterResult) model.NodeID {
+// metaLeader returns the metadata leader in a view of the cluster, or "".
+func metaLeader(r *call.GetClusterResult) model.NodeID {
 	for i := range r.Groups {
 		if r.Groups[i].Kind == model.GroupMeta {
 			return r.Groups[i].Leader
@@ -135,5 +135,5 @@ func MetaLeader(r *call.GetClusterResult) model.NodeID {
 // Serves reports whether a node knows a leader of the metadata, and has seen the cluster reach the lowest version that
 // this release runs.
 func Serves(r *call.GetClusterResult) bool {
-	return MetaLeader(r) != "" && r.ClusterVersion >= compat.Floor
+	return metaLeader(r) != "" && r.ClusterVersion >= compat.Floor
 }

@@ -29,7 +29,7 @@ const (
 // fetcher builds one Fetch response.
 type fetcher struct {
 	*request
-	session *FetchSession
+	session *fetchSession
 	// partitions are those that the response may need: all of a full request, or else those that a poll has reported.
 	partitions []*fetchPartition
 	byIndex    map[int]*fetchPartition // of an incremental request
@@ -259,7 +259,7 @@ func (f *fetcher) respond(resp *kmsg.FetchResponse) {
 		if !f.session.Answer(p.index, p.outcome()) {
 			continue
 		}
-		key := &f.session.Partitions[p.index].FetchKey
+		key := &f.session.Partitions[p.index].fetchKey
 		last := len(resp.Topics) - 1
 		if last < 0 || resp.Topics[last].Topic != key.Topic || resp.Topics[last].TopicID != key.TopicID {
 			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: key.Topic, TopicID: key.TopicID})
@@ -274,8 +274,8 @@ func (f *fetcher) respond(resp *kmsg.FetchResponse) {
 	}
 }
 
-func (p *fetchPartition) outcome() FetchOutcome {
-	outcome := FetchOutcome{Failed: p.code != 0, HasRecords: p.size > 0}
+func (p *fetchPartition) outcome() fetchOutcome {
+	outcome := fetchOutcome{Failed: p.code != 0, HasRecords: p.size > 0}
 	if p.end >= 0 {
 		outcome.Log = call.KnownLog{Topic: p.topic.id, Start: model.Offset(p.start), End: model.Offset(p.end)}
 	}

@@ -24,8 +24,8 @@ import (
 
 // The epochs of a full request, which names all partitions and closes any earlier session.
 const (
-	OpeningEpoch     = 0 // it asks for a new session
-	SessionlessEpoch = -1
+	openingEpoch     = 0 // it asks for a new session
+	sessionlessEpoch = -1
 )
 
 // maxPartitions of a session are as many as one poll can wait for.
@@ -39,40 +39,40 @@ const (
 	openedIdle = 5 * time.Second
 )
 
-// FetchUsage is an amount of sessions.
-type FetchUsage struct{ Sessions, Bytes int }
+// fetchUsage is an amount of sessions.
+type fetchUsage struct{ Sessions, Bytes int }
 
-func (u *FetchUsage) add(other FetchUsage) {
+func (u *fetchUsage) add(other fetchUsage) {
 	u.Sessions += other.Sessions
 	u.Bytes += other.Bytes
 }
 
-func (u FetchUsage) hasRoom(more, limit FetchUsage) bool {
+func (u fetchUsage) hasRoom(more, limit fetchUsage) bool {
 	u.add(more)
 	return u.Sessions <= limit.Sessions && u.Bytes <= limit.Bytes
 }
 
-// FetchSessionStats describe a cache.
-type FetchSessionStats struct {
-	FetchUsage
+// fetchSessionStats describe a cache.
+type fetchSessionStats struct {
+	fetchUsage
 	Evicted  int // to make room, or because they outgrew it
 	Declined int // for lack of room
 }
 
-// FetchSessions has the sessions of a node. It is safe for concurrent use.
-type FetchSessions struct {
-	limit FetchUsage
+// fetchSessions has the sessions of a node. It is safe for concurrent use.
+type fetchSessions struct {
+	limit fetchUsage
 
 	mu       sync.Mutex
-	sessions map[int32]*FetchSession
+	sessions map[int32]*fetchSession
 	owners   map[string]*owner
-	stats    FetchSessionStats
+	stats    fetchSessionStats
 }
 
 // owner is a principal that has sessions.
 type owner struct {
 	principal         string
-	used              FetchUsage
+	used              fetchUsage
 	opened, continued queue
 }
 
@@ -82,13 +82,13 @@ type queue struct {
 	idle time.Duration
 }
 
-// NewFetchSessions returns an empty cache. A principal can use half of the limit.
-func NewFetchSessions(limit FetchUsage) *FetchSessions {
-	return &FetchSessions{limit: limit, sessions: map[int32]*FetchSession{}, owners: map[string]*owner{}}
+// newFetchSessions returns an empty cache. A principal can use half of the limit.
+func newFetchSessions(limit fetchUsage) *fetchSessions {
+	return &fetchSessions{limit: limit, sessions: map[int32]*fetchSession{}, owners: map[string]*owner{}}
 }
 
 // Stats returns the cache's usage and counters.
-func (c *FetchSessions) Stats() FetchSessionStats {
+func (c *fetchSessions) Stats() fetchSessionStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stats
@@ -96,22 +96,22 @@ func (c *FetchSessions) Stats() FetchSessionStats {
 
 // Begin returns the partitions of a request, or else the error code of its response. principal is empty if
 // authentication is off.
-func (c *FetchSessions) Begin(principal string, req *kmsg.FetchRequest, now time.Time) (*FetchSession, kafka.Code) {
-	if req.SessionEpoch != OpeningEpoch && req.SessionEpoch != SessionlessEpoch {
+func (c *fetchSessions) Begin(principal string, req *kmsg.FetchRequest, now time.Time) (*fetchSession, kafka.Code) {
+	if req.SessionEpoch != openingEpoch && req.SessionEpoch != sessionlessEpoch {
 		return c.resume(principal, req, now)
 	}
 	if req.SessionID != 0 {
 		c.close(principal, req.SessionID)
 	}
 	s := newSession(req)
-	if req.SessionEpoch == OpeningEpoch && s.buildIndex() {
+	if req.SessionEpoch == openingEpoch && s.buildIndex() {
 		c.open(principal, s, now)
 	}
 	return s, kafka.None
 }
 
 // End lets the next request use a session.
-func (c *FetchSessions) End(s *FetchSession, now time.Time) {
+func (c *fetchSessions) End(s *fetchSession, now time.Time) {
 	if s.ID == 0 {
 		return
 	}
@@ -124,14 +124,14 @@ func (c *FetchSessions) End(s *FetchSession, now time.Time) {
 }
 
 // find does not tell another principal's session from a missing one.
-func (c *FetchSessions) find(principal string, id int32) *FetchSession {
+func (c *fetchSessions) find(principal string, id int32) *fetchSession {
 	if s := c.sessions[id]; s != nil && s.owner.principal == principal {
 		return s
 	}
 	return nil
 }
 
-func (c *FetchSessions) close(principal string, id int32) {
+func (c *fetchSessions) close(principal string, id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.find(principal, id); s != nil {
@@ -140,10 +140,10 @@ func (c *FetchSessions) close(principal string, id int32) {
 }
 
 // open gives s an ID if there is room for it.
-func (c *FetchSessions) open(principal string, s *FetchSession, now time.Time) {
+func (c *fetchSessions) open(principal string, s *fetchSession, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	need := FetchUsage{Sessions: 1, Bytes: s.bytes()}
+	need := fetchUsage{Sessions: 1, Bytes: s.bytes()}
 	if len(s.Partitions) > maxPartitions || !c.makeRoom(principal, need, now) {
 		c.stats.Declined++
 		return
@@ -161,7 +161,7 @@ func (c *FetchSessions) open(principal string, s *FetchSession, now time.Time) {
 	s.touch(&s.owner.opened, now)
 }
 
-func (c *FetchSessions) resume(principal string, req *kmsg.FetchRequest, now time.Time) (*FetchSession, kafka.Code) {
+func (c *fetchSessions) resume(principal string, req *kmsg.FetchRequest, now time.Time) (*fetchSession, kafka.Code) {
 	s, code := c.acquire(principal, req, now)
 	if code != kafka.None {
 		return nil, code
@@ -170,7 +170,7 @@ func (c *FetchSessions) resume(principal string, req *kmsg.FetchRequest, now tim
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	growth := FetchUsage{Bytes: s.bytes() - s.charged}
+	growth := fetchUsage{Bytes: s.bytes() - s.charged}
 	switch {
 	case s.owner == nil: // another request has closed it
 		return nil, kafka.FetchSessionIDNotFound
@@ -189,7 +189,7 @@ func (c *FetchSessions) resume(principal string, req *kmsg.FetchRequest, now tim
 }
 
 // acquire checks an incremental request, and marks its session as busy.
-func (c *FetchSessions) acquire(principal string, req *kmsg.FetchRequest, now time.Time) (*FetchSession, kafka.Code) {
+func (c *fetchSessions) acquire(principal string, req *kmsg.FetchRequest, now time.Time) (*fetchSession, kafka.Code) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.find(principal, req.SessionID)
@@ -198,7 +198,7 @@ func (c *FetchSessions) acquire(principal string, req *kmsg.FetchRequest, now ti
 		return nil, kafka.FetchSessionIDNotFound
 	case s.epoch != req.SessionEpoch || s.busy: // a client cannot know the next epoch before it has the response
 		return nil, kafka.InvalidFetchSessionEpoch
-	case s.ByID != (req.Version >= FirstVersionByID):
+	case s.ByID != (req.Version >= firstVersionByID):
 		return nil, kafka.FetchSessionTopicIDError
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1
@@ -208,7 +208,7 @@ func (c *FetchSessions) acquire(principal string, req *kmsg.FetchRequest, now ti
 }
 
 // touch moves s to the end of a queue.
-func (s *FetchSession) touch(q *queue, now time.Time) {
+func (s *fetchSession) touch(q *queue, now time.Time) {
 	s.lastUsed = now
 	if s.queue == q {
 		q.MoveToBack(s.element)
@@ -220,14 +220,14 @@ func (s *FetchSession) touch(q *queue, now time.Time) {
 	s.queue, s.element = q, q.PushBack(s)
 }
 
-func (c *FetchSessions) charge(s *FetchSession, change FetchUsage) {
+func (c *fetchSessions) charge(s *fetchSession, change fetchUsage) {
 	s.charged += change.Bytes
 	s.owner.used.add(change)
 	c.stats.add(change)
 }
 
-func (c *FetchSessions) remove(s *FetchSession) {
-	c.charge(s, FetchUsage{Sessions: -1, Bytes: -s.charged})
+func (c *fetchSessions) remove(s *fetchSession) {
+	c.charge(s, fetchUsage{Sessions: -1, Bytes: -s.charged})
 	s.queue.Remove(s.element)
 	delete(c.sessions, s.ID)
 	if s.owner.used.Sessions == 0 {
@@ -237,12 +237,12 @@ func (c *FetchSessions) remove(s *FetchSession) {
 }
 
 // makeRoom evicts idle sessions until a principal can have more, and reports whether it can.
-func (c *FetchSessions) makeRoom(principal string, more FetchUsage, now time.Time) bool {
+func (c *fetchSessions) makeRoom(principal string, more fetchUsage, now time.Time) bool {
 	share := c.limit
 	if principal != "" {
-		share = FetchUsage{Sessions: c.limit.Sessions / 2, Bytes: c.limit.Bytes / 2}
+		share = fetchUsage{Sessions: c.limit.Sessions / 2, Bytes: c.limit.Bytes / 2}
 	}
-	if !(FetchUsage{}).hasRoom(more, share) {
+	if !(fetchUsage{}).hasRoom(more, share) {
 		return false
 	}
 	if o := c.owners[principal]; o != nil {
@@ -266,12 +266,12 @@ func (c *FetchSessions) makeRoom(principal string, more FetchUsage, now time.Tim
 }
 
 // evictFrom removes one of an owner's sessions, and reports whether any was idle.
-func (c *FetchSessions) evictFrom(o *owner, now time.Time) bool {
+func (c *fetchSessions) evictFrom(o *owner, now time.Time) bool {
 	for _, q := range []*queue{&o.opened, &o.continued} {
 		if q.Len() == 0 {
 			continue
 		}
-		if oldest := q.Front().Value.(*FetchSession); now.Sub(oldest.lastUsed) >= q.idle {
+		if oldest := q.Front().Value.(*fetchSession); now.Sub(oldest.lastUsed) >= q.idle {
 			c.remove(oldest)
 			c.stats.Evicted++
 			return true

@@ -14,12 +14,12 @@ import (
 
 // fixture is a cache with a clock.
 type fixture struct {
-	*FetchSessions
+	*fetchSessions
 	now time.Time
 }
 
 func newFixture(sessions, bytes int) *fixture {
-	return &fixture{FetchSessions: NewFetchSessions(FetchUsage{Sessions: sessions, Bytes: bytes})}
+	return &fixture{fetchSessions: newFetchSessions(fetchUsage{Sessions: sessions, Bytes: bytes})}
 }
 
 func sessionRequest(id, epoch int32, partitions int) *kmsg.FetchRequest {
@@ -57,7 +57,7 @@ func TestEpochs(t *testing.T) {
 	f.expect(t, "", sessionRequest(id, 1, 0), kafka.None)
 	f.expect(t, "", sessionRequest(id, 1, 0), kafka.InvalidFetchSessionEpoch)
 	byID := sessionRequest(id, 2, 0)
-	byID.Version = FirstVersionByID
+	byID.Version = firstVersionByID
 	f.expect(t, "", byID, kafka.FetchSessionTopicIDError)
 
 	f.sessions[id].epoch = math.MaxInt32
@@ -113,7 +113,7 @@ func TestASessionCannotOutgrowTheLimits(t *testing.T) {
 	longNames := sessionRequest(f.open(""), 1, 1000)
 	longNames.Topics[0].Topic = strings.Repeat("n", 30_000)
 	f.expect(t, "", longNames, kafka.FetchSessionIDNotFound)
-	if got := f.Stats().FetchUsage; got != (FetchUsage{}) {
+	if got := f.Stats().fetchUsage; got != (fetchUsage{}) {
 		t.Errorf("%+v is left", got)
 	}
 }

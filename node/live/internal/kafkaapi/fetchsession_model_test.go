@@ -42,7 +42,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				pauses := []time.Duration{openedIdle - 1, openedIdle, continuedIdle - 1}
 				w.now = w.now.Add(rapid.SampledFrom(pauses).Draw(t, "pause"))
 			},
-			"": func(t *rapid.T) { checkUsage(t, w.FetchSessions) },
+			"": func(t *rapid.T) { checkUsage(t, w.fetchSessions) },
 		})
 		for _, c := range w.consumers {
 			c.loseResponse()
@@ -87,7 +87,7 @@ type consumer struct {
 
 	id, epoch int32
 	sent      map[int32]model.Offset // what the session has
-	session   *FetchSession          // during a request
+	session   *fetchSession          // during a request
 	safeUntil time.Time              // its session must not be evicted earlier
 }
 
@@ -107,7 +107,7 @@ func (c *consumer) assign() {
 
 func (c *consumer) nextRequest() *kmsg.FetchRequest {
 	req := sessionRequest(c.id, c.epoch, 0)
-	if c.epoch == OpeningEpoch {
+	if c.epoch == openingEpoch {
 		c.sent = map[int32]model.Offset{}
 	}
 	forgotten := kmsg.FetchRequestForgottenTopic{Topic: "t"}
@@ -131,7 +131,7 @@ func (c *consumer) begin() {
 	w := c.w
 	for c.session == nil {
 		before := maps.Clone(w.sessions)
-		isFull := c.epoch == OpeningEpoch
+		isFull := c.epoch == openingEpoch
 		s, code := w.Begin(c.principal, c.nextRequest(), w.now)
 		for _, other := range w.consumers {
 			wasEvicted := other != c && before[other.id] != nil && w.sessions[other.id] == nil
@@ -141,7 +141,7 @@ func (c *consumer) begin() {
 		}
 		switch {
 		case code == kafka.FetchSessionIDNotFound && !isFull && w.sessions[c.id] == nil:
-			c.id, c.epoch = 0, OpeningEpoch
+			c.id, c.epoch = 0, openingEpoch
 		case code != kafka.None:
 			w.t.Fatalf("epoch %d got the code %d", c.epoch, code)
 		default:
@@ -170,18 +170,18 @@ func (c *consumer) renew() {
 
 // respond ends the request as the Kafka listener does, with records of at most one partition. It returns the
 // partitions in the response.
-func (c *consumer) respond(failed, slow []int32) map[int32]FetchOutcome {
+func (c *consumer) respond(failed, slow []int32) map[int32]fetchOutcome {
 	s := c.session
 	order := make([]int, len(s.Partitions))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(s.Partitions[a].Turn, s.Partitions[b].Turn) })
-	listed, hasRoom := map[int32]FetchOutcome{}, true
+	listed, hasRoom := map[int32]fetchOutcome{}, true
 	for _, i := range order {
 		p, position := s.Partitions[i].Partition, &s.Positions[i]
 		log := c.w.logs[p]
-		var outcome FetchOutcome
+		var outcome fetchOutcome
 		switch {
 		case slices.Contains(failed, p):
 			outcome.Failed = true
@@ -189,7 +189,7 @@ func (c *consumer) respond(failed, slow []int32) map[int32]FetchOutcome {
 		case position.Offset == log.End && position.Known == log:
 			continue // the poll leaves it out
 		default:
-			outcome = FetchOutcome{Log: log, HasRecords: hasRoom && position.Offset < log.End}
+			outcome = fetchOutcome{Log: log, HasRecords: hasRoom && position.Offset < log.End}
 		}
 		if outcome.HasRecords {
 			hasRoom = false
@@ -204,7 +204,7 @@ func (c *consumer) respond(failed, slow []int32) map[int32]FetchOutcome {
 	c.session = nil
 	c.epoch++
 	if c.id == 0 {
-		c.epoch = OpeningEpoch
+		c.epoch = openingEpoch
 	}
 	return listed
 }
@@ -212,7 +212,7 @@ func (c *consumer) respond(failed, slow []int32) map[int32]FetchOutcome {
 func (c *consumer) loseResponse() {
 	c.begin()
 	c.respond(nil, nil)
-	c.epoch = OpeningEpoch // with its ID, which closes the old session
+	c.epoch = openingEpoch // with its ID, which closes the old session
 }
 
 func (c *consumer) fetchWithFaults() {
@@ -220,7 +220,7 @@ func (c *consumer) fetchWithFaults() {
 	c.fetch(somePartitions.Draw(t, "failed"), somePartitions.Draw(t, "slow"), rapid.Bool().Draw(t, "discards records"))
 }
 
-func (c *consumer) fetch(failed, slow []int32, discardsRecords bool) map[int32]FetchOutcome {
+func (c *consumer) fetch(failed, slow []int32, discardsRecords bool) map[int32]fetchOutcome {
 	c.begin()
 	listed := c.respond(failed, slow)
 	for p, v := range c.wanted {
@@ -266,14 +266,14 @@ func (c *consumer) catchUp() {
 	}
 }
 
-func checkUsage(t *rapid.T, c *FetchSessions) {
-	var total FetchUsage
-	owned := map[*owner]FetchUsage{}
+func checkUsage(t *rapid.T, c *fetchSessions) {
+	var total fetchUsage
+	owned := map[*owner]fetchUsage{}
 	for _, s := range c.sessions {
-		total.add(FetchUsage{1, s.bytes()})
-		owned[s.owner] = FetchUsage{owned[s.owner].Sessions + 1, owned[s.owner].Bytes + s.bytes()}
+		total.add(fetchUsage{1, s.bytes()})
+		owned[s.owner] = fetchUsage{owned[s.owner].Sessions + 1, owned[s.owner].Bytes + s.bytes()}
 	}
-	if total != c.stats.FetchUsage || !total.hasRoom(FetchUsage{}, c.limit) || len(owned) != len(c.owners) {
+	if total != c.stats.fetchUsage || !total.hasRoom(fetchUsage{}, c.limit) || len(owned) != len(c.owners) {
 		t.Fatalf("the sessions take %+v, and the cache says %+v", total, c.stats)
 	}
 	for o, used := range owned {

@@ -10,14 +10,14 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// FirstVersionByID is the first version of Fetch that gives topics by their IDs.
-const FirstVersionByID = 13
+// firstVersionByID is the first version of Fetch that gives topics by their IDs.
+const firstVersionByID = 13
 
 // The memory that a session is charged, apart from its topic names.
 const sessionBytes, partitionBytes = 1024, 320
 
-// FetchKey is a partition as a request gives it, with the name of its topic or the ID.
-type FetchKey struct {
+// fetchKey is a partition as a request gives it, with the name of its topic or the ID.
+type fetchKey struct {
 	Topic     string
 	TopicID   [16]byte
 	Partition int32
@@ -25,7 +25,7 @@ type FetchKey struct {
 
 // FetchPartition is what the client has last asked of a partition.
 type FetchPartition struct {
-	FetchKey
+	fetchKey
 	LeaderEpoch int32
 	MaxBytes    int32
 	// Turn orders the partitions of a response, lowest first. One that returns records moves to the end, so
@@ -36,8 +36,8 @@ type FetchPartition struct {
 	answered bool // the client has the bounds in its position's Known
 }
 
-// FetchSession is the partitions of a Fetch request.
-type FetchSession struct {
+// fetchSession is the partitions of a Fetch request.
+type fetchSession struct {
 	ID          int32 // 0: it ends with the request
 	Incremental bool  // the response leaves out the partitions without news
 	ByID        bool  // the keys have topic IDs
@@ -47,7 +47,7 @@ type FetchSession struct {
 	// It may also change a position that it then passes to Answer.
 	Positions []call.Position
 
-	index     map[FetchKey]int // in Partitions
+	index     map[fetchKey]int // in Partitions
 	nameBytes int
 	lastTurn  uint64
 
@@ -62,37 +62,37 @@ type FetchSession struct {
 }
 
 // newSession returns the partitions of a full request.
-func newSession(req *kmsg.FetchRequest) *FetchSession {
+func newSession(req *kmsg.FetchRequest) *fetchSession {
 	count := 0
 	for i := range req.Topics {
 		count += len(req.Topics[i].Partitions)
 	}
-	s := &FetchSession{ByID: req.Version >= FirstVersionByID,
+	s := &fetchSession{ByID: req.Version >= firstVersionByID,
 		Partitions: make([]FetchPartition, 0, count), Positions: make([]call.Position, 0, count)}
 	for _, t := range req.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			s.set(s.add(FetchKey{t.Topic, t.TopicID, p.Partition}), p)
+			s.set(s.add(fetchKey{t.Topic, t.TopicID, p.Partition}), p)
 		}
 	}
 	return s
 }
 
 // buildIndex reports whether the partitions are distinct.
-func (s *FetchSession) buildIndex() bool {
-	s.index = make(map[FetchKey]int, len(s.Partitions))
+func (s *fetchSession) buildIndex() bool {
+	s.index = make(map[fetchKey]int, len(s.Partitions))
 	for i := range s.Partitions {
-		s.index[s.Partitions[i].FetchKey] = i
+		s.index[s.Partitions[i].fetchKey] = i
 	}
 	return len(s.index) == len(s.Partitions)
 }
 
 // update applies an incremental request.
-func (s *FetchSession) update(req *kmsg.FetchRequest) {
+func (s *fetchSession) update(req *kmsg.FetchRequest) {
 	s.Incremental = true
 	for _, t := range req.Topics {
 		for i := range t.Partitions {
-			key := FetchKey{t.Topic, t.TopicID, t.Partitions[i].Partition}
+			key := fetchKey{t.Topic, t.TopicID, t.Partitions[i].Partition}
 			at, found := s.index[key]
 			if !found {
 				at = s.add(key)
@@ -103,21 +103,21 @@ func (s *FetchSession) update(req *kmsg.FetchRequest) {
 	}
 	for _, t := range req.ForgottenTopics {
 		for _, partition := range t.Partitions {
-			s.forget(FetchKey{t.Topic, t.TopicID, partition})
+			s.forget(fetchKey{t.Topic, t.TopicID, partition})
 		}
 	}
 }
 
-func (s *FetchSession) add(key FetchKey) (at int) {
+func (s *fetchSession) add(key fetchKey) (at int) {
 	s.lastTurn++
 	s.nameBytes += len(key.Topic)
-	s.Partitions = append(s.Partitions, FetchPartition{FetchKey: key, Turn: s.lastTurn})
+	s.Partitions = append(s.Partitions, FetchPartition{fetchKey: key, Turn: s.lastTurn})
 	s.Positions = append(s.Positions, call.Position{Topic: key.Topic, Partition: model.Partition(key.Partition),
 		Locate: call.Locate{Where: model.Start{Kind: model.StartLatest}}})
 	return len(s.Partitions) - 1
 }
 
-func (s *FetchSession) set(at int, asked *kmsg.FetchRequestTopicPartition) {
+func (s *fetchSession) set(at int, asked *kmsg.FetchRequestTopicPartition) {
 	p, position := &s.Partitions[at], &s.Positions[at]
 	if asked.CurrentLeaderEpoch != p.LeaderEpoch {
 		position.Known.Topic = 0 // the poll then reports the partition, and the caller checks the new epoch
@@ -127,14 +127,14 @@ func (s *FetchSession) set(at int, asked *kmsg.FetchRequestTopicPartition) {
 	position.Offset = p.offset
 }
 
-func (s *FetchSession) forget(key FetchKey) {
+func (s *fetchSession) forget(key fetchKey) {
 	at, found := s.index[key]
 	if !found {
 		return
 	}
 	last := len(s.Partitions) - 1
 	s.Partitions[at], s.Positions[at] = s.Partitions[last], s.Positions[last]
-	s.index[s.Partitions[at].FetchKey] = at
+	s.index[s.Partitions[at].fetchKey] = at
 	delete(s.index, key)
 	s.Partitions[last], s.Positions[last] = FetchPartition{}, call.Position{}
 	s.Partitions, s.Positions = s.Partitions[:last], s.Positions[:last]
@@ -142,19 +142,19 @@ func (s *FetchSession) forget(key FetchKey) {
 }
 
 // bytes counts the capacity, because forgetting partitions does not free it.
-func (s *FetchSession) bytes() int {
+func (s *fetchSession) bytes() int {
 	return sessionBytes + cap(s.Partitions)*partitionBytes + s.nameBytes
 }
 
-// FetchOutcome is what a fetch has found in a partition.
-type FetchOutcome struct {
+// fetchOutcome is what a fetch has found in a partition.
+type fetchOutcome struct {
 	Log        call.KnownLog // zero if the partition has failed or was too slow
 	Failed     bool
 	HasRecords bool
 }
 
 // Answer records a partition's outcome, and reports whether the response must have it. Call it in the order of Turn.
-func (s *FetchSession) Answer(at int, outcome FetchOutcome) bool {
+func (s *fetchSession) Answer(at int, outcome fetchOutcome) bool {
 	p, position := &s.Partitions[at], &s.Positions[at]
 	// The offset is the client's to advance. It may discard the records.
 	position.Offset = p.offset

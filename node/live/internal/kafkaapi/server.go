@@ -39,8 +39,8 @@ type Server struct {
 	dataDir     string
 	names       topicNames
 
-	fetchSessions *FetchSessions
-	shareSessions ShareSessions
+	fetchSessions *fetchSessions
+	shareSessions shareSessions
 	started       time.Time
 	workers       *workers
 	// unreservedReads limits the slow reads that may be loading a batch from a local disk.
@@ -64,7 +64,7 @@ func Start(cfg Config, node *services.Dispatcher, credentials *tlsnet.Credential
 	s := &Server{cfg: cfg, node: node, credentials: credentials, apis: apis(), registered: make(chan struct{}),
 		dataDir: "memory", transcoders: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxTranscoders))}
 	s.started = time.Now()
-	s.fetchSessions = NewFetchSessions(FetchUsage{Sessions: maxFetchSessions,
+	s.fetchSessions = newFetchSessions(fetchUsage{Sessions: maxFetchSessions,
 		Bytes: int(node.Control.Budgets.FetchSessionBytes)})
 	s.unreservedReads = make(chan struct{}, max(1, node.Control.Budgets.ResponseBytes/2/usualBatchBytes))
 	if onDisk, ok := files.(interface{ Dir() string }); ok {

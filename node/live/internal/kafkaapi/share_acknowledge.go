@@ -85,7 +85,7 @@ func (r *request) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg
 	ctx, cancel := context.WithTimeout(r.sessionContext(), shareCallTimeout)
 	defer cancel()
 	lock := r.acknowledge(ctx, session, &topics, req.IsRenewAck)
-	if req.ShareSessionEpoch == FinalEpoch {
+	if req.ShareSessionEpoch == finalEpoch {
 		r.closeShareSession(session, sharegroup.ClientLeft)
 	}
 	resp.AcquisitionLockTimeoutMillis = int32(cmp.Or(lock, model.DefaultShareAckDeadline).Milliseconds())
@@ -106,7 +106,7 @@ func (r *request) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg
 func (r *request) sessionContext() context.Context { return context.WithoutCancel(r.ctx) }
 
 // acknowledge sets the ackErr of each partition. It returns the shortest lock duration of the topics, or 0.
-func (r *request) acknowledge(ctx context.Context, session *ShareSession, topics *shareTopics, mayRenew bool,
+func (r *request) acknowledge(ctx context.Context, session *shareSession, topics *shareTopics, mayRenew bool,
 ) (shortest time.Duration) {
 	locks := make([]time.Duration, len(topics.list))
 	parallel(len(topics.list), func(i int) { locks[i] = r.acknowledgeTopic(ctx, session, topics.list[i], mayRenew) })
@@ -119,7 +119,7 @@ func (r *request) acknowledge(ctx context.Context, session *ShareSession, topics
 // shorterLock ignores a duration of 0. A response has one lock duration, although each subscription has its own.
 func shorterLock(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-func (r *request) acknowledgeTopic(ctx context.Context, session *ShareSession, t *shareTopic, mayRenew bool,
+func (r *request) acknowledgeTopic(ctx context.Context, session *shareSession, t *shareTopic, mayRenew bool,
 ) (lock time.Duration) {
 	var valid []sharegroup.PartitionAcks
 	for _, p := range t.partitions {

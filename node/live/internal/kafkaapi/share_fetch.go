@@ -41,7 +41,7 @@ const (
 type shareFetcher struct {
 	*request
 	calls    context.Context // ends shareCallTimeout after the deadline
-	session  *ShareSession
+	session  *shareSession
 	topics   shareTopics
 	deadline time.Time
 	mayWait  bool
@@ -72,7 +72,7 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 		f.session, refusal = r.shareSession(req.GroupID, req.MemberID, req.ShareSessionEpoch)
 	}
 	var fetched []ShareTopic
-	isFinal := req.ShareSessionEpoch == FinalEpoch
+	isFinal := req.ShareSessionEpoch == finalEpoch
 	if refusal == nil && !isFinal {
 		fetched, refusal = f.session.Update(changes)
 	}
@@ -105,12 +105,12 @@ func (r *request) shareFetch(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchR
 }
 
 // decode takes the request's partitions and acknowledgements, and returns the changes of its session.
-func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []ShareChange) {
+func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []shareChange) {
 	at := map[uuid]int{}
-	changeOf := func(id uuid) *ShareChange {
+	changeOf := func(id uuid) *shareChange {
 		if _, exists := at[id]; !exists {
 			at[id] = len(changes)
-			changes = append(changes, ShareChange{Topic: id})
+			changes = append(changes, shareChange{Topic: id})
 		}
 		return &changes[at[id]]
 	}
@@ -135,7 +135,7 @@ func (f *shareFetcher) decode(req *kmsg.ShareFetchRequest) (changes []ShareChang
 func checkShareFetch(req *kmsg.ShareFetchRequest, topics *shareTopics) *kafka.Error {
 	hasLimits := req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0
 	switch {
-	case req.ShareSessionEpoch == ShareOpeningEpoch && topics.hasAcks():
+	case req.ShareSessionEpoch == shareOpeningEpoch && topics.hasAcks():
 		return kafka.Errorf(kafka.InvalidRequest, "a request that opens a share session cannot acknowledge records")
 	case req.IsRenewAck && hasLimits:
 		return kafka.Errorf(kafka.InvalidRequest, "a request that renews locks cannot wait or fetch")

@@ -23,8 +23,8 @@ const (
 )
 
 // shareSession returns the session of a ShareFetch or ShareAcknowledge request. Only the former may open one.
-func (r *request) shareSession(group, member *string, epoch int32) (*ShareSession, *kafka.Error) {
-	key := ShareSessionKey{Group: orEmpty(group), Member: orEmpty(member)}
+func (r *request) shareSession(group, member *string, epoch int32) (*shareSession, *kafka.Error) {
+	key := shareSessionKey{Group: orEmpty(group), Member: orEmpty(member)}
 	if model.ValidateGroupName("group", key.Group) != nil || key.Member == "" || len(key.Member) > maxMemberIDBytes {
 		return nil, kafka.Errorf(kafka.InvalidRequest, "the request needs a valid group ID and member ID")
 	}
@@ -36,7 +36,7 @@ func (r *request) shareSession(group, member *string, epoch int32) (*ShareSessio
 			return nil, groupError(err)
 		}
 	}
-	if epoch != ShareOpeningEpoch || r.header.key != kmsg.ShareFetch {
+	if epoch != shareOpeningEpoch || r.header.key != kmsg.ShareFetch {
 		return r.server.shareSessions.Continue(key, epoch)
 	}
 	r.conn.firstShareSession.Do(func() { r.conn.leaveControl = r.server.node.Control.Enter() })
@@ -47,7 +47,7 @@ func (r *request) shareSession(group, member *string, epoch int32) (*ShareSessio
 func (s *Server) monotonic() model.Mono { return model.Mono(time.Since(s.started)) }
 
 // closeShareSession releases a session's records. After a failure, their locks expire instead.
-func (r *request) closeShareSession(s *ShareSession, end sharegroup.End) {
+func (r *request) closeShareSession(s *shareSession, end sharegroup.End) {
 	nacks := s.Close(r.server.monotonic(), end)
 	parallel(len(nacks), func(i int) { r.cleanUp(nacks[i]) })
 }

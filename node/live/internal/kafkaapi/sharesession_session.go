@@ -37,43 +37,43 @@ const (
 	maxShareSessionPartitions = 100_000
 )
 
-// ShareTopicID is a topic's ID in the Kafka protocol.
-type ShareTopicID = [16]byte
+// shareTopicID is a topic's ID in the Kafka protocol.
+type shareTopicID = [16]byte
 
-// ShareSession is one member's session. It is safe for concurrent use, because a client can acknowledge on one connection
+// shareSession is one member's session. It is safe for concurrent use, because a client can acknowledge on one connection
 // while it fetches on another.
-type ShareSession struct {
+type shareSession struct {
 	// NextLeaderCheck is the model.Mono from which a fetch looks for partitions that have moved.
 	NextLeaderCheck atomic.Int64
 
-	key ShareSessionKey
+	key shareSessionKey
 	// The table's mutex guards these.
 	connection any
 	epoch      int32
 
 	mu       sync.Mutex
-	memory   ShareMemory
-	topics   map[ShareTopicID]*ShareTopic
+	memory   shareMemory
+	topics   map[shareTopicID]*ShareTopic
 	turn     int // counts fetches, so that each topic comes first in turn
 	isClosed bool
 }
 
 // ShareTopic is a session's state for one topic.
 type ShareTopic struct {
-	ID ShareTopicID
+	ID shareTopicID
 	// Partitions ascend. The list is replaced, never changed in place.
 	Partitions []model.Partition
 
 	consumer *sharegroup.Consumer
 }
 
-// ShareChange is what a request adds to the partitions of a topic, or removes from them.
-type ShareChange struct {
-	Topic       ShareTopicID
+// shareChange is what a request adds to the partitions of a topic, or removes from them.
+type shareChange struct {
+	Topic       shareTopicID
 	Add, Remove []model.Partition
 }
 
-func (s *ShareSession) bytes() int {
+func (s *shareSession) bytes() int {
 	n := shareSessionBytes + len(s.key.Group) + len(s.key.Member)
 	for _, t := range s.topics {
 		n += topicBytes + sharePartitionBytes*len(t.Partitions) + runBytes*t.consumer.Runs()
@@ -81,7 +81,7 @@ func (s *ShareSession) bytes() int {
 	return n
 }
 
-func (s *ShareSession) isTooLarge() bool {
+func (s *shareSession) isTooLarge() bool {
 	partitions := 0
 	for _, t := range s.topics {
 		partitions += len(t.Partitions)
@@ -89,7 +89,7 @@ func (s *ShareSession) isTooLarge() bool {
 	return len(s.topics) > maxTopics || partitions > maxShareSessionPartitions
 }
 
-func (s *ShareSession) reopen() {
+func (s *shareSession) reopen() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.topics {
@@ -98,7 +98,7 @@ func (s *ShareSession) reopen() {
 	}
 }
 
-func (s *ShareSession) hasConsumer(matches func(ShareTopicID, *sharegroup.Consumer) bool) bool {
+func (s *shareSession) hasConsumer(matches func(shareTopicID, *sharegroup.Consumer) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.topics {
@@ -111,7 +111,7 @@ func (s *ShareSession) hasConsumer(matches func(ShareTopicID, *sharegroup.Consum
 
 // Update applies changes of distinct topics. It returns copies of the topics that have partitions, in the order in
 // which to fetch them. After an error the session has no partitions.
-func (s *ShareSession) Update(changes []ShareChange) ([]ShareTopic, *kafka.Error) {
+func (s *shareSession) Update(changes []shareChange) ([]ShareTopic, *kafka.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isClosed {
@@ -141,7 +141,7 @@ func (s *ShareSession) Update(changes []ShareChange) ([]ShareTopic, *kafka.Error
 	return slices.Concat(fetched[first:], fetched[:first]), nil
 }
 
-func (s *ShareSession) change(c ShareChange) {
+func (s *shareSession) change(c shareChange) {
 	t := s.topics[c.Topic]
 	if t == nil {
 		t = &ShareTopic{ID: c.Topic, consumer: sharegroup.NewConsumer(s.key.Member)}
@@ -157,15 +157,15 @@ func (s *ShareSession) change(c ShareChange) {
 }
 
 // settle forgets the topics that are no longer needed, and sets the charge to what remains.
-func (s *ShareSession) settle() {
-	maps.DeleteFunc(s.topics, func(_ ShareTopicID, t *ShareTopic) bool { return len(t.Partitions) == 0 && t.consumer.Runs() == 0 })
+func (s *shareSession) settle() {
+	maps.DeleteFunc(s.topics, func(_ shareTopicID, t *ShareTopic) bool { return len(t.Partitions) == 0 && t.consumer.Runs() == 0 })
 	size := s.bytes()
 	s.memory.Trim(size)
 	s.memory.Force(size - s.memory.Bytes())
 }
 
 // HasRoom reports whether the budget lets the session acquire further records.
-func (s *ShareSession) HasRoom() bool {
+func (s *shareSession) HasRoom() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.isClosed && s.memory.Fits(runBytes)
@@ -173,7 +173,7 @@ func (s *ShareSession) HasRoom() bool {
 
 // Use calls f with a topic's consumer, and reports whether it has. There is none once the session is closed, or if it
 // has neither a partition nor a record of the topic.
-func (s *ShareSession) Use(topic ShareTopicID, f func(*sharegroup.Consumer)) bool {
+func (s *shareSession) Use(topic shareTopicID, f func(*sharegroup.Consumer)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics[topic]
@@ -187,7 +187,7 @@ func (s *ShareSession) Use(topic ShareTopicID, f func(*sharegroup.Consumer)) boo
 }
 
 // Close returns the calls that release the session's records. See sharegroup.Consumer.Close.
-func (s *ShareSession) Close(now model.Mono, end sharegroup.End) (nacks []*call.Nack) {
+func (s *shareSession) Close(now model.Mono, end sharegroup.End) (nacks []*call.Nack) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.topics {

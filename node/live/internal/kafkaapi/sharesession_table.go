@@ -9,8 +9,8 @@ import (
 
 // The epochs with a meaning of their own.
 const (
-	ShareOpeningEpoch = 0
-	FinalEpoch        = -1
+	shareOpeningEpoch = 0
+	finalEpoch        = -1
 )
 
 var (
@@ -22,11 +22,11 @@ var (
 		"the share session has too many topics or partitions, or the node has no more memory for this client")
 )
 
-// ShareSessionKey identifies a session. Principal is empty if authentication is off.
-type ShareSessionKey struct{ Principal, Group, Member string }
+// shareSessionKey identifies a session. Principal is empty if authentication is off.
+type shareSessionKey struct{ Principal, Group, Member string }
 
-// ShareMemory is a session's part of a budget.
-type ShareMemory interface {
+// shareMemory is a session's part of a budget.
+type shareMemory interface {
 	Fits(bytes int) bool
 	Take(bytes int) bool
 	Force(bytes int)
@@ -34,22 +34,22 @@ type ShareMemory interface {
 	Bytes() int
 }
 
-// ShareSessions has the sessions of a node. It is safe for concurrent use, and its zero value is ready.
-type ShareSessions struct {
+// shareSessions has the sessions of a node. It is safe for concurrent use, and its zero value is ready.
+type shareSessions struct {
 	mu       sync.Mutex
-	sessions map[ShareSessionKey]*ShareSession
-	owned    map[any]map[*ShareSession]bool // by the connection that has opened them
+	sessions map[shareSessionKey]*shareSession
+	owned    map[any]map[*shareSession]bool // by the connection that has opened them
 }
 
 // Len returns the number of sessions.
-func (t *ShareSessions) Len() int {
+func (t *shareSessions) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.sessions)
 }
 
 // HasConsumer reports whether a consumer of any session matches.
-func (t *ShareSessions) HasConsumer(matches func(ShareTopicID, *sharegroup.Consumer) bool) bool {
+func (t *shareSessions) HasConsumer(matches func(shareTopicID, *sharegroup.Consumer) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range t.sessions {
@@ -61,15 +61,15 @@ func (t *ShareSessions) HasConsumer(matches func(ShareTopicID, *sharegroup.Consu
 }
 
 // Open starts a session for a connection, or starts an existing one over. memory is used only for a new one.
-func (t *ShareSessions) Open(key ShareSessionKey, connection any, memory ShareMemory) (*ShareSession, *kafka.Error) {
+func (t *shareSessions) Open(key shareSessionKey, connection any, memory shareMemory) (*shareSession, *kafka.Error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sessions == nil {
-		t.sessions, t.owned = map[ShareSessionKey]*ShareSession{}, map[any]map[*ShareSession]bool{}
+		t.sessions, t.owned = map[shareSessionKey]*shareSession{}, map[any]map[*shareSession]bool{}
 	}
 	s := t.sessions[key]
 	if s == nil {
-		s = &ShareSession{key: key, memory: memory, topics: map[ShareTopicID]*ShareTopic{}}
+		s = &shareSession{key: key, memory: memory, topics: map[shareTopicID]*ShareTopic{}}
 		if !memory.Take(s.bytes()) {
 			return nil, ErrNoRoom
 		}
@@ -77,7 +77,7 @@ func (t *ShareSessions) Open(key ShareSessionKey, connection any, memory ShareMe
 	}
 	t.disown(s)
 	if t.owned[connection] == nil {
-		t.owned[connection] = map[*ShareSession]bool{}
+		t.owned[connection] = map[*shareSession]bool{}
 	}
 	t.owned[connection][s] = true
 	s.connection, s.epoch = connection, 1
@@ -85,25 +85,25 @@ func (t *ShareSessions) Open(key ShareSessionKey, connection any, memory ShareMe
 	return s, nil
 }
 
-func (t *ShareSessions) disown(s *ShareSession) {
+func (t *shareSessions) disown(s *shareSession) {
 	delete(t.owned[s.connection], s)
 	if len(t.owned[s.connection]) == 0 {
 		delete(t.owned, s.connection)
 	}
 }
 
-// Continue returns the session of a request with any other epoch than OpeningEpoch. With FinalEpoch it removes the
+// Continue returns the session of a request with any other epoch than openingEpoch. With finalEpoch it removes the
 // session, which the caller must then close.
-func (t *ShareSessions) Continue(key ShareSessionKey, epoch int32) (*ShareSession, *kafka.Error) {
+func (t *shareSessions) Continue(key shareSessionKey, epoch int32) (*shareSession, *kafka.Error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.sessions[key]
 	switch {
-	case epoch == ShareOpeningEpoch:
+	case epoch == shareOpeningEpoch:
 		return nil, errEpoch
 	case s == nil:
 		return nil, errNotFound
-	case epoch == FinalEpoch:
+	case epoch == finalEpoch:
 		t.remove(s)
 	case epoch != s.epoch:
 		return nil, errEpoch
@@ -112,13 +112,13 @@ func (t *ShareSessions) Continue(key ShareSessionKey, epoch int32) (*ShareSessio
 	return s, nil
 }
 
-func (t *ShareSessions) remove(s *ShareSession) {
+func (t *shareSessions) remove(s *shareSession) {
 	t.disown(s)
 	delete(t.sessions, s.key)
 }
 
 // Disconnect removes the sessions that a connection has opened. The caller must close them.
-func (t *ShareSessions) Disconnect(connection any) (ended []*ShareSession) {
+func (t *shareSessions) Disconnect(connection any) (ended []*shareSession) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for s := range t.owned[connection] {

@@ -15,7 +15,7 @@ import (
 type uuid = [16]byte
 
 // The first versions with topic IDs in place of names.
-const produceByID, fetchByID, offsetsByID = 13, FirstVersionByID, 10
+const produceByID, fetchByID, offsetsByID = 13, firstVersionByID, 10
 
 // maxCachedNames bounds topicNames, which would otherwise keep every deleted topic.
 const maxCachedNames = 1 << 16

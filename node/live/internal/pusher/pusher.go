@@ -94,7 +94,7 @@ func (p *Pusher) CheckURL(endpoint model.PushURL) *model.Error {
 	if err := (model.Push{URL: endpoint}).Validate(); err != nil {
 		return err
 	}
-	switch u, err := ParseURL(endpoint); {
+	switch u, err := parseURL(endpoint); {
 	case err != nil:
 		return model.Invalid("push.url", "%v", err)
 	case !p.enabled():

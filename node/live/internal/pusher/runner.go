@@ -42,7 +42,7 @@ type runner struct {
 
 	// The remaining fields belong to run.
 	worker       *push.Worker
-	sender       *WebhookSender
+	sender       *webhookSender
 	done         chan func() // completions, to be run on the worker
 	pending      int
 	turn         turn
@@ -60,7 +60,7 @@ func (r *runner) run(ctx context.Context, cluster string) {
 	r.worker = push.New(r.sub, member, r.cfg.Control.Decoder.Unpack)
 	r.worker.Client.Version = "tapedeck-push/" + release.Number
 	r.worker.SetLimits(r.share.connections, r.share.bytes)
-	sender, err := NewWebhookSender(WebhookConfig{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
+	sender, err := newWebhookSender(webhookConfig{Subscription: r.sub, ClusterID: cluster, Timeout: r.worker.Timeout(),
 		Connections: r.share.connections, Dial: r.cfg.Dialer.DialContext})
 	r.mu.Lock()
 	if r.began = time.Now(); err != nil {

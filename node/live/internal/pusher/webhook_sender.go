@@ -36,8 +36,8 @@ const (
 	idleTimeout    = 30 * time.Second
 )
 
-// WebhookConfig describes a Sender.
-type WebhookConfig struct {
+// webhookConfig describes a Sender.
+type webhookConfig struct {
 	Subscription *model.Subscription
 	ClusterID    string
 	Timeout      time.Duration // of a request, including its connection and response
@@ -45,9 +45,9 @@ type WebhookConfig struct {
 	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// WebhookSender posts to one endpoint. It is safe for concurrent use.
-type WebhookSender struct {
-	cfg       WebhookConfig
+// webhookSender posts to one endpoint. It is safe for concurrent use.
+type webhookSender struct {
+	cfg       webhookConfig
 	url       *url.URL
 	keys      [][]byte
 	transport *http.Transport
@@ -55,8 +55,8 @@ type WebhookSender struct {
 	scrubber  scrubber
 }
 
-// ParseURL parses an endpoint. Its error does not quote it.
-func ParseURL(endpoint model.PushURL) (*url.URL, error) {
+// parseURL parses an endpoint. Its error does not quote it.
+func parseURL(endpoint model.PushURL) (*url.URL, error) {
 	u, err := url.Parse(string(endpoint))
 	if err != nil || u.Hostname() == "" {
 		return nil, errors.New("is not a valid URL; percent-encode special characters")
@@ -64,10 +64,10 @@ func ParseURL(endpoint model.PushURL) (*url.URL, error) {
 	return u, nil
 }
 
-// NewWebhookSender returns a sender, which the caller must close.
-func NewWebhookSender(cfg WebhookConfig) (*WebhookSender, error) {
+// newWebhookSender returns a sender, which the caller must close.
+func newWebhookSender(cfg webhookConfig) (*webhookSender, error) {
 	settings := cfg.Subscription.Settings.Push
-	u, err := ParseURL(settings.URL)
+	u, err := parseURL(settings.URL)
 	if err != nil {
 		return nil, fmt.Errorf("the endpoint %w", err)
 	}
@@ -77,14 +77,14 @@ func NewWebhookSender(cfg WebhookConfig) (*WebhookSender, error) {
 		MaxResponseHeaderBytes: maxHeaderBytes}
 	oneShot := &http.Transport{DialContext: cfg.Dial, DisableCompression: true, TLSHandshakeTimeout: tlsTimeout,
 		DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeaderBytes}
-	return &WebhookSender{cfg, u, settings.Secret.Keys(), transport, oneShot, newScrubber(u, settings.Secret)}, nil
+	return &webhookSender{cfg, u, settings.Secret.Keys(), transport, oneShot, newScrubber(u, settings.Secret)}, nil
 }
 
 // Close closes the idle connections. A later Send opens new ones.
-func (s *WebhookSender) Close() { s.transport.CloseIdleConnections() }
+func (s *webhookSender) Close() { s.transport.CloseIdleConnections() }
 
 // Send posts a message in at most one request. If ctx ends first, the result is push.Unavailable.
-func (s *WebhookSender) Send(ctx context.Context, m *push.Message) push.Outcome {
+func (s *webhookSender) Send(ctx context.Context, m *push.Message) push.Outcome {
 	limited, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
 	var connected atomic.Bool
@@ -111,7 +111,7 @@ func (s *WebhookSender) Send(ctx context.Context, m *push.Message) push.Outcome 
 		Error: "no valid response: " + s.scrubber.clean(err.Error())}
 }
 
-func (s *WebhookSender) describeConnectError(err error) string {
+func (s *webhookSender) describeConnectError(err error) string {
 	text := "cannot connect: " + s.scrubber.clean(err.Error())
 	if _, isUnknown := errors.AsType[x509.UnknownAuthorityError](err); isUnknown {
 		text += " (set SSL_CERT_FILE on every node for a private certificate authority)"
@@ -119,7 +119,7 @@ func (s *WebhookSender) describeConnectError(err error) string {
 	return text
 }
 
-func (s *WebhookSender) request(m *push.Message) *http.Request {
+func (s *webhookSender) request(m *push.Message) *http.Request {
 	header := http.Header{"User-Agent": {"Tapedeck"}}
 	body := encode(s.cfg.Subscription, m, header)
 	id := fmt.Sprintf("msg_%s_%d_%d_%d", s.cfg.ClusterID, s.cfg.Subscription.ID, m.Partition, m.Offset)
@@ -155,7 +155,7 @@ func sign(keys [][]byte, id, timestamp string, body []byte) string {
 	return strings.Join(signatures, " ")
 }
 
-func (s *WebhookSender) classify(resp *http.Response) push.Outcome {
+func (s *webhookSender) classify(resp *http.Response) push.Outcome {
 	var body []byte
 	code := resp.StatusCode
 	if code >= http.StatusOK { // the body of a protocol switch has no timeout

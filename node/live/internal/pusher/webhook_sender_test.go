@@ -38,13 +38,13 @@ func send(t *testing.T, format model.PushFormat, timeout time.Duration, handler 
 
 // newSender starts a loopback server, to which the sender's dialer connects whatever the URL says.
 // Without a handler, the dialer fails.
-func newSender(t *testing.T, format model.PushFormat, timeout time.Duration, handler http.HandlerFunc) *WebhookSender {
+func newSender(t *testing.T, format model.PushFormat, timeout time.Duration, handler http.HandlerFunc) *webhookSender {
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	sub := &model.Subscription{TopicName: "t", Name: "s", Settings: model.SubscriptionSettings{Push: model.Push{
 		URL: "http://ann:hidden1@endpoint.test/in/hidden2?token=hidden%2F3", Format: format}}}
-	s, err := NewWebhookSender(WebhookConfig{Subscription: sub, Timeout: timeout, Connections: 1,
+	s, err := newWebhookSender(webhookConfig{Subscription: sub, Timeout: timeout, Connections: 1,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if handler == nil || address != "endpoint.test:80" {
 				return nil, errors.New("refused")

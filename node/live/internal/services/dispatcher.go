@@ -36,7 +36,7 @@ type Dispatcher struct {
 	ObjectStore objectstore.Store
 	Intercept   Interceptor
 
-	peerRefusals RefusalPeers
+	peerRefusals refusalPeers
 }
 
 type (

@@ -85,8 +85,8 @@ func (s groupService) describeGroup(ctx context.Context, d *call.GroupDescriptio
 		found = diagnosis.OfShareGroup(d, s.shareSubscriptions(ctx, d))
 	}
 	all := s.dispatcher.allRefusals(ctx)
-	found = withThrottle(found, ThrottlesOfGroup(all, d))
-	list, newest := s.dispatcher.visibleRefusals(ctx, RefusalsOfGroup(all, d.Name))
+	found = withThrottle(found, throttlesOfGroup(all, d))
+	list, newest := s.dispatcher.visibleRefusals(ctx, refusalsOfGroup(all, d.Name))
 	if newest != nil {
 		found = newest.AmendGroup(found, d)
 	}

@@ -128,9 +128,9 @@ func (d *Dispatcher) visibleRefusals(ctx context.Context, selected []*tapedeckv1
 		return nil, nil
 	}
 	rules, _ := d.Rules(ctx) // without any, the caller sees least
-	RedactRefusals(selected, rules)
+	redactRefusals(selected, rules)
 	newest := &diagnosis.Refusal{Reason: selected[0].GetReason(), Age: selected[0].GetAge().AsDuration()}
-	if IsForUnknownName(selected[0]) {
+	if isForUnknownName(selected[0]) {
 		newest.UnknownName = selected[0].GetPubsubName()
 	}
 	return selected, newest
@@ -141,8 +141,8 @@ func (d *Dispatcher) describeRefusals(
 	ctx context.Context, r *call.GetSubscriptionResult, out *tapedeckv1.GetSubscriptionResponse,
 ) {
 	all := d.allRefusals(ctx)
-	list, newest := d.visibleRefusals(ctx, RefusalsOfSubscription(all, &r.Subscription))
-	throttles := ThrottlesOfSubscription(all, r.Subscription.Ref())
+	list, newest := d.visibleRefusals(ctx, refusalsOfSubscription(all, &r.Subscription))
+	throttles := throttlesOfSubscription(all, r.Subscription.Ref())
 	if newest == nil && len(throttles) == 0 {
 		return
 	}
@@ -157,5 +157,5 @@ func (d *Dispatcher) describeRefusals(
 // groupRefusals is visibleRefusals for a group that the caller may see. It need not exist.
 func (d *Dispatcher) groupRefusals(ctx context.Context, group string,
 ) ([]*tapedeckv1.ConsumerRefusal, *diagnosis.Refusal) {
-	return d.visibleRefusals(ctx, RefusalsOfGroup(d.allRefusals(ctx), group))
+	return d.visibleRefusals(ctx, refusalsOfGroup(d.allRefusals(ctx), group))
 }

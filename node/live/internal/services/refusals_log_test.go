@@ -48,7 +48,7 @@ func TestAFloodIsBoundedAndHidesNoOtherPrincipal(t *testing.T) {
 			l.Record("refused", RefusalCause{Group: fmt.Sprint(i)}, call.ClientInfo{Principal: "flood"})
 		}
 		l.Record("refused", RefusalCause{Group: "after"}, call.ClientInfo{Principal: "b"})
-		if len(RefusalsOfGroup(l.List(), "before")) != 1 || !strings.Contains(out.String(), "group=after") {
+		if len(refusalsOfGroup(l.List(), "before")) != 1 || !strings.Contains(out.String(), "group=after") {
 			t.Error("the flood has displaced another principal")
 		}
 		for i := range 2 * maxEntries {
@@ -64,7 +64,7 @@ func TestTextsAreShortAndPrintable(t *testing.T) {
 	l, _ := newLog()
 	bad := strings.Repeat("\x1b[2J\n\xff\u202e", 10_000)
 	l.Record("refused", RefusalCause{Reason: `no such name; did you mean "hidden"?`, Group: bad}, call.ClientInfo{Version: bad})
-	r := RefusalsOfGroup(l.List(), bad)[0]
+	r := refusalsOfGroup(l.List(), bad)[0]
 	for _, text := range []string{r.GetGroup(), r.GetClientVersion()} {
 		isPrintable := utf8.ValidString(text) && !strings.ContainsAny(text, "\x1b\n\u202e")
 		if len(text) > maxTextBytes+len("[...]") || !isPrintable {
@@ -78,7 +78,7 @@ func TestTextsAreShortAndPrintable(t *testing.T) {
 
 func TestCallersShareOneRequestToThePeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var peers RefusalPeers
+		var peers refusalPeers
 		var fetches uint64
 		fetch := func() []*tapedeckv1.ConsumerRefusal {
 			time.Sleep(time.Second)

@@ -11,8 +11,8 @@ import (
 // reuseFor lets a list of many subscriptions ask the other nodes only once a second.
 const reuseFor = time.Second
 
-// RefusalPeers has the refusals of the other nodes. The zero value is ready, and safe for concurrent use.
-type RefusalPeers struct {
+// refusalPeers has the refusals of the other nodes. The zero value is ready, and safe for concurrent use.
+type refusalPeers struct {
 	mu   sync.Mutex
 	last *round
 }
@@ -35,7 +35,7 @@ func (r *round) isOutdated() bool {
 
 // List returns a recent result of fetch, which callers must not change, or nil if ctx ends first. Several callers can
 // wait for one call of fetch, so that must have its own timeout.
-func (p *RefusalPeers) List(ctx context.Context, fetch func() []*tapedeckv1.ConsumerRefusal) []*tapedeckv1.ConsumerRefusal {
+func (p *refusalPeers) List(ctx context.Context, fetch func() []*tapedeckv1.ConsumerRefusal) []*tapedeckv1.ConsumerRefusal {
 	r := p.currentRound(fetch)
 	select {
 	case <-r.done:
@@ -45,7 +45,7 @@ func (p *RefusalPeers) List(ctx context.Context, fetch func() []*tapedeckv1.Cons
 	}
 }
 
-func (p *RefusalPeers) currentRound(fetch func() []*tapedeckv1.ConsumerRefusal) *round {
+func (p *refusalPeers) currentRound(fetch func() []*tapedeckv1.ConsumerRefusal) *round {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last != nil && !p.last.isOutdated() {

@@ -19,15 +19,15 @@ const (
 	hiddenReason = "the reason names a group or topic that you may not see; it is in the node's log"
 )
 
-// RefusalsOfGroup returns the latest refusals of a group's consumers.
-func RefusalsOfGroup(all []*tapedeckv1.ConsumerRefusal, group string) []*tapedeckv1.ConsumerRefusal {
+// refusalsOfGroup returns the latest refusals of a group's consumers.
+func refusalsOfGroup(all []*tapedeckv1.ConsumerRefusal, group string) []*tapedeckv1.ConsumerRefusal {
 	group = clean(group)
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool { return r.GetGroup() == group })
 }
 
-// RefusalsOfSubscription returns the latest refusals of a subscription's consumers. They include those of Pub/Sub clients that
+// refusalsOfSubscription returns the latest refusals of a subscription's consumers. They include those of Pub/Sub clients that
 // have asked for an unknown name like the subscription's.
-func RefusalsOfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscription) []*tapedeckv1.ConsumerRefusal {
+func refusalsOfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscription) []*tapedeckv1.ConsumerRefusal {
 	lifetime := time.Since(time.Unix(0, int64(s.Created)))
 	ref, group := s.Ref(), clean(s.Settings.ShareGroup)
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool {
@@ -36,7 +36,7 @@ func RefusalsOfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscrip
 			return false
 		case r.GetAge().AsDuration() > lifetime: // it concerns an earlier subscription of this name
 			return false
-		case IsForUnknownName(r):
+		case isForUnknownName(r):
 			project, id, _ := model.ParsePubSubName("", r.GetPubsubName(), "subscriptions")
 			return s.Alias == "" && id != "" && (s.Name == id || s.Name == project+"."+id)
 		}
@@ -44,14 +44,14 @@ func RefusalsOfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscrip
 	})
 }
 
-// ThrottlesOfSubscription returns the latest pulls of a subscription that a quota has throttled.
-func ThrottlesOfSubscription(all []*tapedeckv1.ConsumerRefusal, ref string) []*tapedeckv1.ConsumerRefusal {
+// throttlesOfSubscription returns the latest pulls of a subscription that a quota has throttled.
+func throttlesOfSubscription(all []*tapedeckv1.ConsumerRefusal, ref string) []*tapedeckv1.ConsumerRefusal {
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool { return r.GetThrottled() && r.GetSubscription() == ref })
 }
 
-// ThrottlesOfGroup returns the latest throttled reads of a group's topics from its members' hosts. A fetch does not
+// throttlesOfGroup returns the latest throttled reads of a group's topics from its members' hosts. A fetch does not
 // name its group.
-func ThrottlesOfGroup(all []*tapedeckv1.ConsumerRefusal, d *call.GroupDescription) []*tapedeckv1.ConsumerRefusal {
+func throttlesOfGroup(all []*tapedeckv1.ConsumerRefusal, d *call.GroupDescription) []*tapedeckv1.ConsumerRefusal {
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool {
 		host, _, _ := net.SplitHostPort(r.GetAddress())
 		isOnHost := func(m call.GroupMember) bool { return m.Host == host }
@@ -62,8 +62,8 @@ func ThrottlesOfGroup(all []*tapedeckv1.ConsumerRefusal, d *call.GroupDescriptio
 	})
 }
 
-// IsForUnknownName reports whether no subscription had the Pub/Sub name that the client has asked for.
-func IsForUnknownName(r *tapedeckv1.ConsumerRefusal) bool {
+// isForUnknownName reports whether no subscription had the Pub/Sub name that the client has asked for.
+func isForUnknownName(r *tapedeckv1.ConsumerRefusal) bool {
 	return r.GetPubsubName() != "" && r.GetSubscription() == ""
 }
 
@@ -82,10 +82,10 @@ func latest(all []*tapedeckv1.ConsumerRefusal, matches func(*tapedeckv1.Consumer
 	return list[:min(len(list), maxShown)]
 }
 
-// RedactRefusals removes what a caller may not see from the result of OfGroup or OfSubscription.
-func RedactRefusals(list []*tapedeckv1.ConsumerRefusal, rules auth.Rules) {
+// redactRefusals removes what a caller may not see from the result of OfGroup or OfSubscription.
+func redactRefusals(list []*tapedeckv1.ConsumerRefusal, rules auth.Rules) {
 	for _, r := range list {
-		if IsForUnknownName(r) && !rules.Allow(auth.Monitor, "") { // it can be another team's client
+		if isForUnknownName(r) && !rules.Allow(auth.Monitor, "") { // it can be another team's client
 			r.Address, r.Principal, r.ClientVersion = "", "", ""
 		}
 		hidesGroup := r.GetGroup() != "" && !rules.ShowGroup(r.GetGroup())

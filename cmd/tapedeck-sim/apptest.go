@@ -127,7 +127,8 @@ func (c *testCommand) run(ctx context.Context, out *output, report *ciReport, te
 	for _, s.pkg = range packages {
 		s.binary = &testBinary{Path: filepath.Join(temp, "test"), Dir: s.pkg.dir, Temp: temp, Args: c.Arg,
 			Timeout: c.Timeout}
-		stop := commandline.ProgressLabel(out.stderr, "building "+s.pkg.path+"; the first build recompiles all its dependencies")
+		stop := commandline.ProgressLabel(out.stderr,
+			"building "+s.pkg.path+"; the first build recompiles all its dependencies")
 		err := toolchain.BuildTest(ctx, s.pkg.path, s.binary.Path, "-tags="+c.Tags)
 		stop()
 		if err != nil {

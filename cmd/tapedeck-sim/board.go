@@ -58,7 +58,8 @@ func (c *bugsCommand) plantAll(out *output, root, temp string, bugs []bug, done 
 	}
 	close(next)
 	var tested atomic.Int64
-	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("%d of %d bugs", tested.Load(), len(bugs)) })()
+	defer commandline.ShowProgress(out.stderr,
+		func() string { return fmt.Sprintf("%d of %d bugs", tested.Load(), len(bugs)) })()
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() {

@@ -34,7 +34,8 @@ func TestJUnit(t *testing.T) {
 	}
 
 	const output = "\x1b[31m<red>]]>\x00\xff\ufffe"
-	report.Add(reportCase{Suite: "s", Exit: sim.SafetyBroken, Reason: output, Output: strings.Repeat(output, maxOutputBytes)})
+	report.Add(reportCase{Suite: "s", Exit: sim.SafetyBroken, Reason: output,
+		Output: strings.Repeat(output, maxOutputBytes)})
 	report.Add(reportCase{Suite: "s", Exit: sim.Undecided})
 	report.Add(reportCase{Suite: "s", Verdict: skippedCase})
 	report.Add(reportCase{Suite: "s"})

@@ -45,7 +45,8 @@ func (c *pointsCommand) Run(out *output) error {
 	}
 	all, failed, skipped := sim.PointFaults(points), 0, 0
 	var tried atomic.Int64
-	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("%d of %d runs", tried.Load(), len(all)) })()
+	defer commandline.ShowProgress(out.stderr,
+		func() string { return fmt.Sprintf("%d of %d runs", tried.Load(), len(all)) })()
 	for i := 0; i < len(all) && (i == 0 || c.CPU == 0 || cpuTime() < c.CPU); i++ {
 		tried.Add(1)
 		faulty := withCommand(text, all[i].String())

@@ -31,7 +31,8 @@ func (c *scenarioCommand) Run(out *output) error {
 		return errors.New("--rewrite cannot update standard input")
 	}
 	var started atomic.Int64
-	defer commandline.ShowProgress(out.stderr, func() string { return fmt.Sprintf("file %d of %d", started.Load(), len(c.Files)) })()
+	defer commandline.ShowProgress(out.stderr,
+		func() string { return fmt.Sprintf("file %d of %d", started.Load(), len(c.Files)) })()
 	for _, file := range c.Files {
 		started.Add(1)
 		text, err := commandline.ReadTextFile(file)

@@ -51,7 +51,8 @@ func (b *testBinary) Run(ctx context.Context, request appreplay.Request) (testRe
 	return r, err
 }
 
-func (b *testBinary) start(ctx context.Context, pattern string, request appreplay.Request, env []string) (testResult, error) {
+func (b *testBinary) start(ctx context.Context, pattern string, request appreplay.Request, env []string) (testResult,
+	error) {
 	dir, err := os.MkdirTemp(b.Temp, "run-")
 	if err != nil {
 		return testResult{}, err

@@ -236,7 +236,8 @@ func (s *state) dropTopic(t *model.Topic) {
 	delete(s.index.topicByID, t.ID)
 	delete(s.index.formerName, t.ID)
 	s.diff.addTopic(t.ID)
-	s.groups = model.DeleteSorted(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)), byGroupID)
+	s.groups = model.DeleteSorted(unshare(s.groups, &s.shared.groups), slices.Sorted(slices.Values(t.Partitions)),
+		byGroupID)
 	for _, id := range t.Partitions {
 		s.totals.countGroup(s.index.group[id], classOf(t), -1)
 		delete(s.index.group, id)

@@ -9,8 +9,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// The code in health*.go measures the progress of one subscription for its diagnosis. It is a coordinator leader's memory,
-// so a failover starts the measurements again. It has no timer.
+// The code in health*.go measures the progress of one subscription for its diagnosis. It is a coordinator leader's
+// memory, so a failover starts the measurements again. It has no timer.
 //
 // The caller must:
 //
@@ -126,8 +126,9 @@ func (t *healthTracker) Observe(now model.Mono, partitions int, observe func(mod
 	for i := range partitions {
 		o := observe(model.Partition(i))
 		if i == len(t.partitions) {
-			t.partitions = append(t.partitions, partitionHealth{healthObservation: healthObservation{healthCounts: o.healthCounts, Cursor: o.Cursor},
-				changedAt: now, completedAt: now, advancedAt: now})
+			t.partitions = append(t.partitions,
+				partitionHealth{healthObservation: healthObservation{healthCounts: o.healthCounts, Cursor: o.Cursor},
+					changedAt: now, completedAt: now, advancedAt: now})
 			t.sampled = 0 // the new partition has no history
 		}
 		t.update(&t.partitions[i], o, changedBy)

@@ -78,8 +78,8 @@ type receiptDelivery struct {
 	firstUnreadAt model.Mono
 }
 
-// receiptResume returns a new leader's Tracker of a client. A client that is stopping or full would not show again that it
-// extends its leases.
+// receiptResume returns a new leader's tracker of a client. A client that is stopping or full would not show again that
+// it extends its leases.
 func receiptResume(extendsOnReceipt bool) receiptTracker {
 	return receiptTracker{extends: extendsOnReceipt}
 }
@@ -137,7 +137,8 @@ func (t *receiptTracker) sent(now model.Mono, number, bytes uint64, lease time.D
 		t.unread = t.unread[1:]
 	}
 	t.sentBytes += bytes
-	sent := receiptDelivery{number: number, sentAt: now, sentBytes: t.sentBytes, readBytes: t.readBytes, firstUnreadAt: now}
+	sent := receiptDelivery{number: number, sentAt: now, sentBytes: t.sentBytes, readBytes: t.readBytes,
+		firstUnreadAt: now}
 	if len(t.unread) > 0 {
 		sent.firstUnreadAt = t.unread[0].sentAt
 	}

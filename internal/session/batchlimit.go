@@ -69,7 +69,8 @@ type batchLimiter struct {
 	failures    int // calls in a row, up to outageAfter
 }
 
-// newBatchLimiter returns a limiter for batches of up to maxMessages. maxAttempts is the subscription's, or 0 for no limit.
+// newBatchLimiter returns a limiter for batches of up to maxMessages. maxAttempts is the subscription's, or 0 for no
+// limit.
 func newBatchLimiter(maxMessages int, maxAttempts uint32) *batchLimiter {
 	l := &batchLimiter{byAttempt: []int{maxMessages}, failed: map[model.Partition][]failedRange{}}
 	l.setMaxAttempts(maxAttempts)

@@ -63,7 +63,8 @@ type prefetchEstimator struct {
 	nextDue     model.Mono // when another call becomes due, or model.Never
 }
 
-// newPrefetchEstimator returns an estimator for a number of concurrent handlers that take up to batch messages at a time.
+// newPrefetchEstimator returns an estimator for a number of concurrent handlers that take up to batch messages at a
+// time.
 func newPrefetchEstimator(handlers, batch int) *prefetchEstimator {
 	return &prefetchEstimator{handlers: max(handlers, 1), batch: min(max(batch, 1), maxMessages), nextDue: model.Never}
 }

@@ -69,7 +69,8 @@ func (b Backend) Rules(ctx context.Context) (auth.Rules, *model.Error) {
 // RecordRefusal logs an error that ends a consumer of the subscription with an alias, which need not exist. The
 // subscription's description then shows the error.
 func (b Backend) RecordRefusal(ctx context.Context, alias string, err *model.Error) {
-	b.dispatcher.RecordRefusal(ctx, services.RefusalCause{Reason: err.Message, PubSubName: alias}, false, clientinfo.Of(ctx))
+	b.dispatcher.RecordRefusal(ctx, services.RefusalCause{Reason: err.Message, PubSubName: alias}, false,
+		clientinfo.Of(ctx))
 }
 
 // BoundWait shortens a long poll so that it ends before the deadline of ctx.

@@ -23,11 +23,11 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/churn"
+	"github.com/tapedeck/tapedeck/internal/testkit/memdisk"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/live/pubsub"
-	"github.com/tapedeck/tapedeck/sim/apptest"
 )
 
 // agingCluster is three production nodes in a synctest bubble, on an in-memory network and simulated disks.
@@ -48,7 +48,7 @@ type agingCluster struct {
 
 type agingNode struct {
 	id      model.NodeID
-	disk    *apptest.MemoryDisk
+	disk    *memdisk.Disk
 	tls     *tlsnet.Config
 	process *memnet.Process
 	running *live.Node
@@ -73,7 +73,7 @@ func startAgingCluster(t *testing.T, limits core.Limits) *agingCluster {
 	for i := range uint64(3) {
 		name := fmt.Sprint("n", i+1)
 		id, address := model.NodeID(name), net.JoinHostPort(name, "7070")
-		c.nodes = append(c.nodes, &agingNode{id: id, disk: apptest.NewMemoryDisk(rand.New(rand.NewPCG(1, i))),
+		c.nodes = append(c.nodes, &agingNode{id: id, disk: memdisk.New(rand.New(rand.NewPCG(1, i))),
 			tls: &tlsnet.Config{Files: must(authority.IssueNode(id, []string{name}, year))}})
 		c.peers = append(c.peers, model.Node{ID: id, Address: address})
 		c.churn.Client.Addresses = append(c.churn.Client.Addresses, address)

@@ -58,9 +58,9 @@ func checkHeap(t *testing.T, load func(ctx context.Context) error) {
 
 // TestIntegrationRequestCostsOfStoredBatches reads each shape of batch with each kind of reader.
 func TestIntegrationRequestCostsOfStoredBatches(t *testing.T) {
-	shapes := []churn.CostShape{churn.CostloadLong}
+	shapes := []churn.CostShape{churn.CostLong}
 	if *costScale == 1 {
-		shapes = append(shapes, churn.CostloadMany, churn.CostloadPlain)
+		shapes = append(shapes, churn.CostMany, churn.CostloadPlain)
 	}
 	for _, shape := range shapes {
 		t.Run(shape.Name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/internal/testkit/memdisk"
 	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -101,7 +102,7 @@ func TestCheckerFindsALostWrite(t *testing.T) {
 			c.CreateTopic("orders", 1)
 			c.Publish("orders", "", "lamp")
 			c.Crash("n1")
-			c.nodes[0].disk, c.admin = NewMemoryDisk(c.random(streamDisks)), c.Client()
+			c.nodes[0].disk, c.admin = memdisk.New(c.random(streamDisks)), c.Client()
 			c.Restart("n1")
 			c.Heal()
 			c.CreateTopic("orders", 1)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/testkit/memdisk"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
 	"github.com/tapedeck/tapedeck/net/tlsnet"
 	"github.com/tapedeck/tapedeck/node/live"
@@ -30,7 +31,7 @@ const (
 type node struct {
 	cluster *Cluster
 	name    string
-	disk    *MemoryDisk
+	disk    *memdisk.Disk
 	tls     *tlsnet.Config
 
 	// busy guards the fields below. It is a channel because starts and stops take virtual time.
@@ -45,7 +46,7 @@ func (c *Cluster) newNode() *node {
 	index := len(c.allNodes())
 	name := nodeName(index)
 	n := &node{cluster: c, name: name, busy: make(chan struct{}, 1), tls: c.nodeTLS(name),
-		disk: NewMemoryDisk(c.random(streamDisks + uint64(index)))}
+		disk: memdisk.New(c.random(streamDisks + uint64(index)))}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes = append(c.nodes, n)

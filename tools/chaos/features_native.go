@@ -35,7 +35,8 @@ func (l *featureLoads) createTopic(ctx context.Context, name string, cleanup *ta
 }
 
 // producer creates a topic and a producer that outlasts the faults.
-func (l *featureLoads) producer(ctx context.Context, topic string, cleanup *tapedeckv1.Cleanup) (*client.Producer, error) {
+func (l *featureLoads) producer(ctx context.Context, topic string, cleanup *tapedeckv1.Cleanup) (*client.Producer,
+	error) {
 	if err := l.createTopic(ctx, topic, cleanup); err != nil {
 		return nil, err
 	}

@@ -37,8 +37,8 @@ var failures = []failure{
 	}},
 }
 
-// livenessFailover measures how long it takes until other nodes lead all groups of a failed one. Each node must have its data
-// directory at the top of a file system of its own.
+// livenessFailover measures how long it takes until other nodes lead all groups of a failed one. Each node must have
+// its data directory at the top of a file system of its own.
 func livenessFailover(ctx context.Context, s *harness.Stage, c *harness.Cluster, partitions, rounds int) error {
 	if err := start(ctx, c, partitions); err != nil {
 		return err

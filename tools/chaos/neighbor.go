@@ -40,7 +40,8 @@ type neighbors struct {
 	log       func(format string, args ...any)
 }
 
-// newNeighbors returns workloads for a running cluster with authentication. They do not use the principal of its steady load.
+// newNeighbors returns workloads for a running cluster with authentication. They do not use the principal of its steady
+// load.
 func newNeighbors(ctx context.Context, c *harness.Cluster, broker string, log func(format string, args ...any),
 ) (*neighbors, error) {
 	token, err := newPrincipal(ctx, c, "neighbor", "publish,consume,manage *", "monitor")
@@ -146,7 +147,8 @@ func parallel(ctx context.Context, count int, f func(ctx context.Context, i int)
 }
 
 // neighborRetry repeats an RPC while the cluster is throttling or electing.
-func neighborRetry[Req, Res any](ctx context.Context, rpc func(context.Context, Req) (Res, error), req Req) (Res, error) {
+func neighborRetry[Req, Res any](ctx context.Context, rpc func(context.Context, Req) (Res, error), req Req) (Res,
+	error) {
 	for {
 		res, err := rpc(ctx, req)
 		if code := connect.CodeOf(err); code != connect.CodeUnavailable && code != connect.CodeResourceExhausted {

@@ -35,7 +35,7 @@ func (n *neighbors) Amplify(ctx context.Context) error {
 		}
 	}
 	return errors.Join(err, n.runAll(ctx, workloads{
-		"long-batch":   stored(churn.CostloadLong, target.Push),
-		"many-records": stored(churn.CostloadMany, target.Compact),
+		"long-batch":   stored(churn.CostLong, target.Push),
+		"many-records": stored(churn.CostMany, target.Compact),
 	}))
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
-// The code in scheduled*.go is the chaos scenario for scheduled messages and redrive, which docs/internals/chaos.md describes.
+// The code in scheduled*.go is the chaos scenario for scheduled messages and redrive, which docs/internals/chaos.md
+// describes.
 
 const (
 	scheduledTopic        = "timers"
@@ -58,8 +59,9 @@ func runScheduled(ctx context.Context, s *harness.Stage, nodes, count int, metri
 	if count < minSize || count > model.MaxScheduled {
 		return fmt.Errorf("-messages must be between %d and %d", minSize, model.MaxScheduled)
 	}
-	r := &scheduledRun{Stage: s, metric: metric, count: count, near: count - count/100, steady: steadyRate, burst: time.Second / 2,
-		full: count >= fullSize, ids: make([]string, count), lateness: make([]time.Duration, count), canceled: map[int]bool{}}
+	r := &scheduledRun{Stage: s, metric: metric, count: count, near: count - count/100, steady: steadyRate,
+		burst: time.Second / 2, full: count >= fullSize, ids: make([]string, count),
+		lateness: make([]time.Duration, count), canceled: map[int]bool{}}
 	if r.full {
 		r.steady, r.burst = 12*steadyRate, time.Duration(count)*25*time.Microsecond
 	}
@@ -91,7 +93,8 @@ func (r *scheduledRun) begin(ctx context.Context) error {
 	if err := r.connect(ctx); err != nil {
 		return err
 	}
-	_, err := r.client.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{Name: scheduledTopic, Partitions: scheduledPartitions})
+	_, err := r.client.CreateTopic(ctx,
+		&tapedeckv1.CreateTopicRequest{Name: scheduledTopic, Partitions: scheduledPartitions})
 	return err
 }
 

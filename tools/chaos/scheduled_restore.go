@@ -20,8 +20,9 @@ const restoreDelay = 20 * time.Second
 func (r *scheduledRun) restore(ctx context.Context) error {
 	store, due := "file://"+filepath.Join(r.Dir, "objects"), time.Now().Add(restoreDelay)
 	if r.full {
-		if _, err := r.client.Schedule(ctx, scheduledTopic, client.ScheduledMessage{Message: scheduledMessage(r.count), At: due,
-			Partition: new(uint32(1))}); err != nil {
+		if _, err := r.client.Schedule(ctx, scheduledTopic,
+			client.ScheduledMessage{Message: scheduledMessage(r.count), At: due,
+				Partition: new(uint32(1))}); err != nil {
 			return err
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 )
 
-// The code in soak*.go runs the churn of internal/testkit/churn on real nodes for hours. It fails if work is lost, or if the
-// heap, the goroutines or the descriptors of a node keep rising.
+// The code in soak*.go runs the churn of internal/testkit/churn on real nodes for hours. It fails if work is lost, or
+// if the heap, the goroutines or the descriptors of a node keep rising.
 //
 // The last node restarts now and then. That resets its figures, so only those of the other nodes are judged.
 

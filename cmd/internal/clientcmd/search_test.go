@@ -22,7 +22,8 @@ func fetch(_ context.Context, r client.FetchRequest) (*client.FetchResult, error
 }
 
 func TestEverythingBeforeReachedWasRead(t *testing.T) {
-	s := searchScanner{Fetch: fetch, Ranges: []searchRange{{Partition: 0, To: 100}, {Partition: 1, To: 50}, {Partition: 2}}}
+	s := searchScanner{Fetch: fetch,
+		Ranges: []searchRange{{Partition: 0, To: 100}, {Partition: 1, To: 50}, {Partition: 2}}}
 	for {
 		reached := s.Reached()
 		m, err := s.Next(t.Context())

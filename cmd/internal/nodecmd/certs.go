@@ -114,7 +114,8 @@ func (c *certsCreateCmd) Run(std *cli.Stdio) error {
 	}
 	for _, n := range nodes {
 		f, err := authority.IssueNode(n.id, n.hosts, c.ValidFor)
-		if err := report(fmt.Sprintf("node %s at %s", n.id, strings.Join(tlsnet.CertificateHosts(f.Cert), " ")), f, err); err != nil {
+		hosts := strings.Join(tlsnet.CertificateHosts(f.Cert), " ")
+		if err := report(fmt.Sprintf("node %s at %s", n.id, hosts), f, err); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,8 @@ import (
 //
 // A and B go on with their other partitions throughout.
 
-// assignedMember is a member's progress toward its target. No method changes its lists in place, so a copy is independent.
+// assignedMember is a member's progress toward its target. No method changes its lists in place, so a copy is
+// independent.
 type assignedMember struct {
 	Epoch    int32              // of the last target for which it has given up all that it had to
 	Previous int32              // the epoch that it still has if the response with Epoch was lost

@@ -127,7 +127,8 @@ func (r *patternResolver) Resolve(catalog call.Catalog, subscriptions []topicSub
 }
 
 // matchPatterns also forgets the regular expressions that are no longer used.
-func (r *patternResolver) matchPatterns(catalog call.Catalog, subscriptions []topicSubscription, budget *int) (complete bool) {
+func (r *patternResolver) matchPatterns(catalog call.Catalog, subscriptions []topicSubscription,
+	budget *int) (complete bool) {
 	previous := r.patterns
 	r.patterns = map[string]*matches{}
 	complete = true

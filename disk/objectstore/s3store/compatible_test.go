@@ -47,7 +47,9 @@ func TestErrorCodesAreReported(t *testing.T) {
 		}
 	}
 	for _, secret := range []string{s3test.AccessKey, s3test.SecretKey} {
-		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) { s3test.MockFail(w, http.StatusBadRequest, secret) }))
+		err := get(mock(t, func(w http.ResponseWriter, _ *http.Request) {
+			s3test.MockFail(w, http.StatusBadRequest, secret)
+		}))
 		if err == nil || strings.Contains(err.Error(), secret) {
 			t.Errorf("a credential as the code: %v", err)
 		}

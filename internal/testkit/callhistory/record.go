@@ -302,7 +302,8 @@ func (r *Recorder) ack(client checker.ClientID, c *call.Ack) Respond {
 // nack notes each message given back. An answer of no may mean one of them only.
 func (r *Recorder) nack(client checker.ClientID, c *call.Nack) Respond {
 	var ops []int
-	behind := c.Sequence != 0 // internal/session numbers its nacks, and keeps the order of keys; members by hand do neither
+	// internal/session numbers its nacks, and keeps the order of keys; members by hand do neither
+	behind := c.Sequence != 0
 	for i, o := range c.Offsets {
 		n := &checker.Nack{Subscription: c.Subscription, Member: c.Member, Generation: c.Generation, Partition: o.Partition,
 			Offset: o.Offset, Sequence: c.Sequence, Behind: behind, Delay: r.Cluster.MinDelay(c.Delay),

@@ -14,8 +14,8 @@ import (
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 )
 
-// The code in costload*.go has the loads that cost a node far more than they cost their sender: small stored batches that
-// expand, read by every kind of reader, and many amplifying requests at once.
+// The code in costload*.go has the loads that cost a node far more than they cost their sender: small stored batches
+// that expand, read by every kind of reader, and many amplifying requests at once.
 //
 // The cost test of node/live measures the live heap under them, and the noisy-neighbor scenario the peak RSS. The
 // node needs authentication, the Kafka and Pub/Sub APIs, and push to loopback addresses.
@@ -34,8 +34,9 @@ type CostShape struct {
 
 // Shapes of stored batches.
 var (
-	CostloadLong  = CostShape{Name: "long", Records: 10_000, ValueBytes: 1500, Headers: 1}
-	CostloadMany  = CostShape{Name: "many", Records: 1 << 18, Headers: 4} // the most records and headers that a batch can have
+	CostLong = CostShape{Name: "long", Records: 10_000, ValueBytes: 1500, Headers: 1}
+	// the most records and headers that a batch can have
+	CostMany      = CostShape{Name: "many", Records: 1 << 18, Headers: 4}
 	CostloadPlain = CostShape{Name: "plain", Records: 7000, ValueBytes: 1000, Headers: 1, Uncompressed: true}
 )
 

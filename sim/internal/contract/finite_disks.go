@@ -70,7 +70,8 @@ func (c *cluster) refuseOneBatch(low uint64) {
 	c.wait(3 * time.Second)
 	refusal := c.await(c.send(n, publishTo(0, batch.Message{Payload: make([]byte, low/4)})))
 	c.failed("a batch that does not fit", refusal.err, model.ReasonDiskFull)
-	c.eventually("a disk above the threshold is no longer low", func() bool { return !world.FiringAlerts(n)[world.DiskLow] })
+	c.eventually("a disk above the threshold is no longer low",
+		func() bool { return !world.FiringAlerts(n)[world.DiskLow] })
 	n.Disk.SetFree(3 * low)
 	c.settle()
 }

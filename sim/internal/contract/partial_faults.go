@@ -232,7 +232,8 @@ func (r *partialRun) checkSecondFault() {
 	if stopsSome && len(r.Nodes) > 3 { // three nodes would lose the metadata too, which has another alert
 		lost.Crash(config.KeepUnsynced)
 		r.wait(5 * time.Second)
-		r.require(world.FiringAlerts(a, b)[world.PartitionsLeaderless], "%v, %s is down, and no alert fires", r.fault, lost.ID)
+		r.require(world.FiringAlerts(a, b)[world.PartitionsLeaderless], "%v, %s is down, and no alert fires", r.fault,
+			lost.ID)
 		lost.Start()
 	}
 }

@@ -139,7 +139,8 @@ func (m *progressMonitor) stoppedWork() string {
 	now := m.cfg.Now()
 	for _, c := range m.calls {
 		ranFor := min(now-c.began, m.measuredFor())
-		isReported := !c.member.IsForeign && !c.member.hasLeft && !slices.ContainsFunc(c.messages, (*progressMessage).isSettled)
+		isReported := !c.member.IsForeign && !c.member.hasLeft &&
+			!slices.ContainsFunc(c.messages, (*progressMessage).isSettled)
 		// A member reports only its oldest call, so the next one is known a heartbeat after that has ended.
 		if isReported && !m.isRecent(m.history.longCallEndedAt) && ranFor > m.stuckAfter()+alarmSlack {
 			return fmt.Sprintf("the call of %v has been running for %v", c.messages[0], rounded(now-c.began))

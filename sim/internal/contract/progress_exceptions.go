@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// The code in progress*.go checks that one subscription's work gets done. It compares the messages in the log with the calls
-// of the handlers, and never asks the coordinator what is deliverable. It knows no client library.
+// The code in progress*.go checks that one subscription's work gets done. It compares the messages in the log with the
+// calls of the handlers, and never asks the coordinator what is deliverable. It knows no client library.
 //
 // A message is startable if order, backoff and a pause allow a handler to start it. While the cluster is healthy:
 //
@@ -75,7 +75,8 @@ func (m *progressMonitor) mayTake(w *progressMember, msg *progressMessage) bool 
 	// fill its buffer; it is not healthy then.
 	if w.MaxBatch > 0 && m.cfg.Settings.KeyOrdered {
 		return !w.isFailing() && !slices.ContainsFunc(w.calls, func(c *progressCall) bool {
-			return slices.ContainsFunc(c.messages, func(running *progressMessage) bool { return running.Partition == msg.Partition })
+			return slices.ContainsFunc(c.messages,
+				func(running *progressMessage) bool { return running.Partition == msg.Partition })
 		})
 	}
 	return true

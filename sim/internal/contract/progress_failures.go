@@ -131,7 +131,8 @@ func (m *progressMonitor) deadLetter(msg *progressMessage, cause string) {
 // hasSuccessor reports whether a later message must follow this one.
 func (m *progressMonitor) hasSuccessor(msg *progressMessage) bool {
 	later := m.logs[msg.Partition].messages[msg.Offset+1:]
-	return msg.order != nil && slices.ContainsFunc(later, func(other *progressMessage) bool { return other.order == msg.order })
+	return msg.order != nil && slices.ContainsFunc(later,
+		func(other *progressMessage) bool { return other.order == msg.order })
 }
 
 func (m *progressMonitor) chargeOutage(msg *progressMessage) {

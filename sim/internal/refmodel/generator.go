@@ -87,7 +87,8 @@ var kinds = []kind{
 	{(*Generator).redrive, 3, false, false},
 }
 
-// NewGenerator returns a generator whose subscriptions mostly have the mode, and whose compressed batches use the function.
+// NewGenerator returns a generator whose subscriptions mostly have the mode, and whose compressed batches use the
+// function.
 func NewGenerator(rand *random.Stream, mode model.Mode, compress func(dst, raw []byte) []byte) *Generator {
 	g := &Generator{Filters: map[string]Predicate{}, rand: rand, compress: compress,
 		rates: map[string]random.Rate{}, partitions: map[string]uint32{}, sequences: map[string]uint64{},
@@ -191,12 +192,14 @@ func (g *Generator) Observe(request call.Client, result call.ClientResult) {
 	case *call.Pull:
 		g.observePull(caller, q, result.(*call.PullResult))
 	case *call.OpenProducerCall:
-		g.producers = append(g.producers, &generatorProducer{caller, *result.(*call.OpenProducerCallResult), map[string]int{}})
+		g.producers = append(g.producers,
+			&generatorProducer{caller, *result.(*call.OpenProducerCallResult), map[string]int{}})
 	case *call.Schedule:
 		g.scheduled = append(g.scheduled, result.(*call.ScheduleResult).IDs...)
 	case *call.Seek:
 		if g.rand.IntN(3) > 0 { // otherwise, outdated deliveries are used for a while
-			g.deliveries = slices.DeleteFunc(g.deliveries, func(d generatorDelivery) bool { return d.subscription == q.Subscription })
+			g.deliveries = slices.DeleteFunc(g.deliveries,
+				func(d generatorDelivery) bool { return d.subscription == q.Subscription })
 		}
 	case *call.Admin:
 		g.observeChange(call.Unwrap(q.Request))

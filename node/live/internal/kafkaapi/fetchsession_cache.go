@@ -13,8 +13,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// The code in fetchsession*.go keeps Kafka's fetch sessions (KIP-227). A session remembers the partitions that a consumer
-// reads, so that later requests and responses name only those that have changed.
+// The code in fetchsession*.go keeps Kafka's fetch sessions (KIP-227). A session remembers the partitions that a
+// consumer reads, so that later requests and responses name only those that have changed.
 //
 // The caller brackets each Fetch request with Cache.Begin and Cache.End. In between it owns the Session, and calls
 // Answer for every partition of which it has news.

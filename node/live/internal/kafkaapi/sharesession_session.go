@@ -13,8 +13,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// The code in sharesession*.go keeps the sessions of Kafka's share consumers. A session has the partitions that a member
-// fetches from this node, and the records that it has acquired here.
+// The code in sharesession*.go keeps the sessions of Kafka's share consumers. A session has the partitions that a
+// member fetches from this node, and the records that it has acquired here.
 //
 //	         ShareFetch, epoch 0            epoch -1, or the end of the connection that opened it
 //	(none) ----------------------> open ----------------------------------------------------------> (none)
@@ -40,8 +40,8 @@ const (
 // shareTopicID is a topic's ID in the Kafka protocol.
 type shareTopicID = [16]byte
 
-// shareSession is one member's session. It is safe for concurrent use, because a client can acknowledge on one connection
-// while it fetches on another.
+// shareSession is one member's session. It is safe for concurrent use, because a client can acknowledge on one
+// connection while it fetches on another.
 type shareSession struct {
 	// NextLeaderCheck is the model.Mono from which a fetch looks for partitions that have moved.
 	NextLeaderCheck atomic.Int64
@@ -158,7 +158,9 @@ func (s *shareSession) change(c shareChange) {
 
 // settle forgets the topics that are no longer needed, and sets the charge to what remains.
 func (s *shareSession) settle() {
-	maps.DeleteFunc(s.topics, func(_ shareTopicID, t *ShareTopic) bool { return len(t.Partitions) == 0 && t.consumer.Runs() == 0 })
+	maps.DeleteFunc(s.topics, func(_ shareTopicID, t *ShareTopic) bool {
+		return len(t.Partitions) == 0 && t.consumer.Runs() == 0
+	})
 	size := s.bytes()
 	s.memory.Trim(size)
 	s.memory.Force(size - s.memory.Bytes())

@@ -21,8 +21,8 @@ const measureTimeout = 2 * time.Second
 // auto.offset.reset=latest, it rightly never commits what was published before.
 const startGrace = 10 * time.Second
 
-// MeasureGroups sets the Backlog of each located partition in which messages wait, and locates the unassigned partitions.
-// What cannot be looked up stays unknown.
+// MeasureGroups sets the Backlog of each located partition in which messages wait, and locates the unassigned
+// partitions. What cannot be looked up stays unknown.
 func MeasureGroups(ctx context.Context, submit SubmitFunc, groups []*call.GroupDescription) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()

@@ -22,7 +22,8 @@ func TestAPrivateAuthority(t *testing.T) {
 	post := func(endpoint string) (failure string) {
 		sub := &model.Subscription{}
 		sub.Settings.Push = model.Push{URL: model.PushURL(endpoint), Format: model.PushRaw}
-		s, err := newWebhookSender(webhookConfig{Subscription: sub, Timeout: time.Minute, Connections: 1, Dial: new(net.Dialer).DialContext})
+		s, err := newWebhookSender(webhookConfig{Subscription: sub, Timeout: time.Minute, Connections: 1,
+			Dial: new(net.Dialer).DialContext})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,9 +16,9 @@ import (
 	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
-// The code in refusals*.go logs and remembers the errors that end Kafka and Pub/Sub clients, because their libraries often
-// hide the message. Each node has its own Log. A description of a subscription or a group reads those of all nodes.
-// The Log also has the calls that a quota has throttled, of which the coordinators know nothing.
+// The code in refusals*.go logs and remembers the errors that end Kafka and Pub/Sub clients, because their libraries
+// often hide the message. Each node has its own RefusalLog. A description of a subscription or a group reads those of
+// all nodes. The log also has the calls that a quota has throttled, of which the coordinators know nothing.
 //
 //	log.go     this node's refusals
 //	peers.go   a short-lived copy of the other nodes' refusals

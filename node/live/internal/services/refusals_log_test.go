@@ -63,7 +63,8 @@ func TestAFloodIsBoundedAndHidesNoOtherPrincipal(t *testing.T) {
 func TestTextsAreShortAndPrintable(t *testing.T) {
 	l, _ := newLog()
 	bad := strings.Repeat("\x1b[2J\n\xff\u202e", 10_000)
-	l.Record("refused", RefusalCause{Reason: `no such name; did you mean "hidden"?`, Group: bad}, call.ClientInfo{Version: bad})
+	l.Record("refused", RefusalCause{Reason: `no such name; did you mean "hidden"?`, Group: bad},
+		call.ClientInfo{Version: bad})
 	r := refusalsOfGroup(l.List(), bad)[0]
 	for _, text := range []string{r.GetGroup(), r.GetClientVersion()} {
 		isPrintable := utf8.ValidString(text) && !strings.ContainsAny(text, "\x1b\n\u202e")

@@ -35,7 +35,8 @@ func (r *round) isOutdated() bool {
 
 // List returns a recent result of fetch, which callers must not change, or nil if ctx ends first. Several callers can
 // wait for one call of fetch, so that must have its own timeout.
-func (p *refusalPeers) List(ctx context.Context, fetch func() []*tapedeckv1.ConsumerRefusal) []*tapedeckv1.ConsumerRefusal {
+func (p *refusalPeers) List(ctx context.Context,
+	fetch func() []*tapedeckv1.ConsumerRefusal) []*tapedeckv1.ConsumerRefusal {
 	r := p.currentRound(fetch)
 	select {
 	case <-r.done:

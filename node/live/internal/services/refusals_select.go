@@ -25,8 +25,8 @@ func refusalsOfGroup(all []*tapedeckv1.ConsumerRefusal, group string) []*tapedec
 	return latest(all, func(r *tapedeckv1.ConsumerRefusal) bool { return r.GetGroup() == group })
 }
 
-// refusalsOfSubscription returns the latest refusals of a subscription's consumers. They include those of Pub/Sub clients that
-// have asked for an unknown name like the subscription's.
+// refusalsOfSubscription returns the latest refusals of a subscription's consumers. They include those of Pub/Sub
+// clients that have asked for an unknown name like the subscription's.
 func refusalsOfSubscription(all []*tapedeckv1.ConsumerRefusal, s *model.Subscription) []*tapedeckv1.ConsumerRefusal {
 	lifetime := time.Since(time.Unix(0, int64(s.Created)))
 	ref, group := s.Ref(), clean(s.Settings.ShareGroup)

@@ -1,4 +1,6 @@
-package apptest
+// Package memdisk adapts the simulator's disk to a real node: it makes the disk safe for
+// concurrent use, and lets the journal's fsyncs take virtual time or stall.
+package memdisk
 
 import (
 	"io/fs"
@@ -11,17 +13,14 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
-// This file adapts the simulator's disk to a real node: it makes the disk safe for
-// concurrent use, and lets the journal's fsyncs take virtual time or stall.
-
 // freeBytes is the free space that a disk always reports.
 const freeBytes = 1 << 40
 
 // syncTime is the window in which a crash finds journal writes that are not yet durable.
 const syncTime = time.Millisecond
 
-// MemoryDisk is one node's disk.
-type MemoryDisk struct {
+// Disk is one node's disk.
+type Disk struct {
 	mu      sync.Mutex
 	resumed sync.Cond
 	disk    *simdisk.Disk
@@ -29,47 +28,47 @@ type MemoryDisk struct {
 	stalled bool
 }
 
-// NewMemoryDisk returns an empty disk. random decides what its crashes lose.
-func NewMemoryDisk(random *rand.Rand) *MemoryDisk {
-	d := &MemoryDisk{disk: simdisk.New(), random: random}
+// New returns an empty disk. random decides what its crashes lose.
+func New(random *rand.Rand) *Disk {
+	d := &Disk{disk: simdisk.New(), random: random}
 	d.resumed.L = &d.mu
 	return d
 }
 
 // lock acquires the mutex and returns it, for use as defer d.lock().Unlock().
-func (d *MemoryDisk) lock() *sync.Mutex {
+func (d *Disk) lock() *sync.Mutex {
 	d.mu.Lock()
 	return &d.mu
 }
 
 // Open returns the data directory and the journal. Both work until the next crash.
-func (d *MemoryDisk) Open() (disk.FS, record.Engine) {
+func (d *Disk) Open() (disk.FS, record.Engine) {
 	defer d.lock().Unlock()
 	return fileSystem{d, d.disk.FS(), false}, simdisk.NewEngine(fileSystem{d, d.disk.FS(), true}, "journal")
 }
 
 // Crash loses a random part of the data that was not fsynced, and ends a stall.
-func (d *MemoryDisk) Crash() {
+func (d *Disk) Crash() {
 	defer d.Stall(false)
 	defer d.lock().Unlock()
 	d.disk.Crash(simdisk.CrashMode{Keep: simdisk.KeepSome}, d.random)
 }
 
 // Files lists all files.
-func (d *MemoryDisk) Files() []simdisk.Stat {
+func (d *Disk) Files() []simdisk.Stat {
 	defer d.lock().Unlock()
 	return d.disk.Files()
 }
 
 // Stall blocks or unblocks the journal's fsyncs.
-func (d *MemoryDisk) Stall(stalled bool) {
+func (d *Disk) Stall(stalled bool) {
 	defer d.lock().Unlock()
 	d.stalled = stalled
 	d.resumed.Broadcast()
 }
 
 type fileSystem struct {
-	d       *MemoryDisk
+	d       *Disk
 	inner   disk.FS
 	journal bool
 }
@@ -122,7 +121,7 @@ type reserve struct{ disk.File }
 func (reserve) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 
 type file struct {
-	d       *MemoryDisk
+	d       *Disk
 	inner   disk.File
 	journal bool
 }

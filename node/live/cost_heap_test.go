@@ -60,7 +60,7 @@ func checkHeap(t *testing.T, load func(ctx context.Context) error) {
 func TestIntegrationRequestCostsOfStoredBatches(t *testing.T) {
 	shapes := []churn.CostShape{churn.CostLong}
 	if *costScale == 1 {
-		shapes = append(shapes, churn.CostMany, churn.CostloadPlain)
+		shapes = append(shapes, churn.CostMany, churn.CostPlain)
 	}
 	for _, shape := range shapes {
 		t.Run(shape.Name, func(t *testing.T) {

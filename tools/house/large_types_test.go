@@ -13,15 +13,17 @@ func TestLargeTypesDoNotGrow(t *testing.T) {
 		pkg, name string
 		limit     int
 	}{
-		{"core", "Shard", 100},
+		{"core", "Shard", 96},
 		{"core/gateway", "Gateway", 153},
-		{"internal/session", "Consumer", 100},
+		{"internal/session", "Consumer", 78},
 	} {
 		count := countFunctions(loaded(t), large.pkg, "*"+large.name)
-		t.Logf("%s has %d methods and functions", large.name, count)
-		if count == 0 || count > large.limit {
-			t.Errorf("%s has %d methods and functions, and may have 1 to %d; move a whole job to a type that owns "+
+		switch {
+		case count > large.limit:
+			t.Errorf("%s has %d methods and functions, above the limit of %d; move a whole job to a type that owns "+
 				"its fields", large.name, count, large.limit)
+		case count < large.limit:
+			t.Errorf("%s has only %d methods and functions; lower its limit to that", large.name, count)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (c *Catalog) Topic(name string) (*model.Topic, bool) { t, ok := c.topics[na
 
 // TopicByID implements model.Catalog.
 func (c *Catalog) TopicByID(id model.TopicID) (*model.Topic, bool) {
-	for _, t := range c.topics { // without an allocation, which a benchmark would count
+	for _, t := range c.topics { // order: IDs are unique, and sorting would allocate in benchmarks
 		if t.ID == id {
 			return t, true
 		}

@@ -37,7 +37,7 @@ var (
 	CostLong = CostShape{Name: "long", Records: 10_000, ValueBytes: 1500, Headers: 1}
 	// the most records and headers that a batch can have
 	CostMany      = CostShape{Name: "many", Records: 1 << 18, Headers: 4}
-	CostloadPlain = CostShape{Name: "plain", Records: 7000, ValueBytes: 1000, Headers: 1, Uncompressed: true}
+	CostPlain = CostShape{Name: "plain", Records: 7000, ValueBytes: 1000, Headers: 1, Uncompressed: true}
 )
 
 // Encode returns the batch.

@@ -205,6 +205,12 @@ func (s *step) extendOrdered(d *sub, q *call.ExtendLease, named positions, ends 
 		}
 		return []any{model.ReasonFenced}
 	}
+	// A lease that is expiring takes along all later offsets, also one that was never delivered.
+	mayExpire := func(y message) bool { return !y.acked && d.leaseTimer(named.partition, &y).From <= s.now.To }
+	if last >= part.delivered && slices.ContainsFunc(part.messages, mayExpire) {
+		d.unknown = true
+		return []any{nil, model.ReasonFenced}
+	}
 	var recorded Window
 	if q.Extension > d.settings.AckDeadline {
 		recorded, part.extendedTo = ends, max(part.extendedTo, ends.To)

@@ -11,7 +11,7 @@ import (
 func recordedSnapshot(data []byte) (any, []byte, error) {
 	value, encoded, err := fixtures.Wire[state](data)
 	recorded := func(path, value string) (string, string) {
-		return strings.Replace(path, ".AssignedMember.", ".Member.", 1), value
+		return strings.Replace(path, ".assignedMember.", ".Member.", 1), value
 	}
 	return fixtures.Renamed{Value: value, Recorded: recorded}, encoded, err
 }

@@ -285,10 +285,6 @@ func (m *orderedMessages) ackedOne(a *acking, err *model.Error) (again bool) {
 	case err.Reason == model.ReasonFenced:
 		m.fenceTrack(t, a.generation+1)
 		m.handlers.ackFenced(t.partition, a.generation)
-		hasAssignments := m.handlers.generation != 0
-		if m.cfg.Handover && t.generation < t.fence && !hasAssignments {
-			m.handlers.lose(t.partition, 0) // it is gained again with its next message
-		}
 	default:
 		// Without a fence, the coordinator continues behind what it has delivered.
 		m.resetTrack(t)

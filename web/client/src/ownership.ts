@@ -169,10 +169,6 @@ export class Ownership {
   ackFenced(number: number, generation: bigint): void {
     this.fence(number, generation + 1n);
     this.needsHeartbeat = true;
-    const partition = this.#partition(number);
-    const hasAssignments = this.#generation !== 0n;
-    // Before cluster version 5, the partition is gained again with its next message.
-    if (!hasAssignments && partition.received <= generation) this.#lose(partition, 0n);
   }
 
   endSession(): void {

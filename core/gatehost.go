@@ -56,7 +56,7 @@ func (h gateHost) Withdraw(to model.NodeID, ask uint64) {
 		return
 	}
 	p := h.s.peers.get(to)
-	if c := h.s.peers.to(p, p.requestLane(controlLane)); c != nil {
+	if c := h.s.peers.to(p, controlLane); c != nil {
 		item(c, itemCancel)
 		wire.Uint(c, &ask)
 	}

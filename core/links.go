@@ -4,7 +4,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/link"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -64,15 +63,6 @@ func callLane(ask uint64, c any, size int) lane {
 		return dataLane
 	}
 	return controlLane
-}
-
-// requestLane returns the lane for a request. Releases up to cluster version 2 remember request IDs
-// in one window, and would drop a request that thousands of others have overtaken.
-func (p *peer) requestLane(preferred lane) lane {
-	if p == nil || p.versions.Supported <= compat.V2 {
-		return dataLane
-	}
-	return preferred
 }
 
 // outdatedStatus reports whether a packet was overtaken by the one that the peer's status is from.

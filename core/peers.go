@@ -525,7 +525,7 @@ func (s *Shard) ask(to model.NodeID, ask uint64, g model.GroupID, req call.Reque
 
 func (ps *peerSet) request(p *peer, ask uint64, g model.GroupID, req call.Request) {
 	body := call.Encode(ps.callBuf[:0], req)
-	if c := ps.to(p, p.requestLane(callLane(ask, req, len(body)))); c != nil {
+	if c := ps.to(p, callLane(ask, req, len(body))); c != nil {
 		item(c, itemRequest)
 		wire.Uint(c, &ask)
 		wire.Uint(c, &g)

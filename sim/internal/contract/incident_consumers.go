@@ -39,7 +39,6 @@ type nativeConsumer struct {
 }
 
 func (in *incident) newNativeConsumer(name string, concurrency int) *nativeConsumer {
-	in.rand.IntN(2) // without this draw, every seed of the incidents would change
 	return &nativeConsumer{in: in, concurrency: concurrency, session: session.NewConsumer(session.ConsumerConfig{
 		Subscription: sub, Member: model.MemberID(name),
 		Seed: in.rand.Uint64(), Wait: time.Second,

@@ -12,6 +12,8 @@ import (
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
+	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/compat"
 
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -50,7 +52,7 @@ func (h *fakeHost) Step(ev core.Event) {
 		if h.cutOff.Load() {
 			leader = ""
 		}
-		h.env.Reply(r.ID, &call.GetClusterResult{Self: "n1", Nodes: []call.NodeStatus{
+		h.env.Reply(r.ID, &call.GetClusterResult{ClusterVersion: compat.Floor, Self: "n1", Nodes: []call.NodeStatus{
 			{Node: testPeers[0]}, {Node: testPeers[1]}, // as configured
 		}, Groups: []call.GroupStatus{
 			{Group: model.Group{ID: model.MetaGroup, Kind: model.GroupMeta}, Leader: leader},
@@ -59,6 +61,10 @@ func (h *fakeHost) Step(ev core.Event) {
 	}
 	if _, ok := r.Call.(*call.GetRouting); ok { // a node checks at startup whether it had a Kafka listener
 		h.env.Reply(r.ID, &call.GetRoutingResult{}, nil)
+		return
+	}
+	if _, ok := r.Call.(*call.GetPolicy); ok { // and whether the cluster has a policy that it does not enforce
+		h.env.Reply(r.ID, &auth.Policy{}, nil)
 		return
 	}
 	if h.answer == nil {

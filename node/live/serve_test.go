@@ -20,6 +20,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -90,7 +91,7 @@ func TestPlainPathsReachTheSameCalls(t *testing.T) {
 		"POST /v1/subscriptions/orders/billing/nack":  &call.Empty{},
 		"POST /v1/subscriptions/orders/billing/leave": &call.Empty{},
 		"POST /v1/producers/p1/open":                  &call.OpenProducerCallResult{},
-		"GET /v1/cluster":                             &call.GetClusterResult{},
+		"GET /v1/cluster":                             &call.GetClusterResult{ClusterVersion: compat.Floor},
 	}
 	var result call.ClientResult
 	var asked string

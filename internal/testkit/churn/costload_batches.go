@@ -36,7 +36,7 @@ type CostShape struct {
 var (
 	CostLong = CostShape{Name: "long", Records: 10_000, ValueBytes: 1500, Headers: 1}
 	// the most records and headers that a batch can have
-	CostMany      = CostShape{Name: "many", Records: 1 << 18, Headers: 4}
+	CostMany  = CostShape{Name: "many", Records: 1 << 18, Headers: 4}
 	CostPlain = CostShape{Name: "plain", Records: 7000, ValueBytes: 1000, Headers: 1, Uncompressed: true}
 )
 

@@ -165,11 +165,11 @@ func (l *heartbeatLoop) accept(a *call.ConsumerAssignment, sent time.Duration) {
 
 func (l *heartbeatLoop) fail(err *model.Error) {
 	g := l.group
-	switch code := kafka.GroupCode(err); {
-	case code == kafka.UnknownMemberID || code == kafka.FencedMemberEpoch:
+	switch kafka.GroupCode(err) {
+	case kafka.UnknownMemberID, kafka.FencedMemberEpoch:
 		l.checkRemoval(err)
 		l.rejoin()
-	case code == kafka.FencedInstanceID || code == kafka.UnreleasedInstanceID:
+	case kafka.FencedInstanceID, kafka.UnreleasedInstanceID:
 		l.run.probe("group member fenced")
 		l.exit(l.rand.About(g.session / 2))
 	default:

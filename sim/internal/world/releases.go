@@ -75,7 +75,10 @@ func (w *World) UpgradeIncomplete() string {
 		return ""
 	}
 	for _, n := range w.Nodes {
-		if n.Up && n.Host.Shard().Catalog().ClusterVersion() < compat.Latest() {
+		if !n.Up {
+			continue
+		}
+		if c := n.Host.Shard().Catalog(); c == nil || c.ClusterVersion() < compat.Latest() {
 			return fmt.Sprintf("upgrade incomplete: %s is not at cluster version %d", n.ID, compat.Latest())
 		}
 	}

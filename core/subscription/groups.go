@@ -6,7 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// state.Groups returns the machine of the coordinator's Kafka consumer groups. It shares the raft log,
+// Groups returns the machine of the coordinator's Kafka consumer groups. It shares the raft log,
 // the snapshot and the timer with the subscriptions, and nothing else.
 func (m *Machine) Groups() *consumergroup.Machine { return m.groups }
 

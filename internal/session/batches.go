@@ -74,7 +74,7 @@ func (c *Consumer) HandleBatchesOf(maxMessages int) {
 	}
 }
 
-// setMaxAttempts follows a change of the subscription's attempt limit.
+// SetMaxAttempts follows a change of the subscription's attempt limit.
 func (c *Consumer) SetMaxAttempts(n uint32) {
 	c.cfg.MaxAttempts = n
 	if c.batches.isOn() {
@@ -93,5 +93,5 @@ func (c *Consumer) BatchFloor() int {
 	return c.batches.limiter.Floor()
 }
 
-// batchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
+// BatchLimit returns the size of the largest batch that may contain the message, or math.MaxInt for a full one.
 func (d *Delivery) BatchLimit(floor int) int { return d.batchLimit.Size(floor) }

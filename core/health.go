@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/liveness"
 	"github.com/tapedeck/tapedeck/core/model"

@@ -3,8 +3,9 @@ package subscription
 import (
 	"testing"
 
-	"github.com/tapedeck/tapedeck/core/group"
 	"pgregory.net/rapid"
+
+	"github.com/tapedeck/tapedeck/core/group"
 )
 
 func TestForeignEntryStopsTheReplica(t *testing.T) {

@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
-
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/group"
-
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 

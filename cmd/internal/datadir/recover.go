@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )

@@ -6,11 +6,10 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tapedeck/tapedeck/core/model"
-
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/internal/tier"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 

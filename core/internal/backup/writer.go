@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
 )

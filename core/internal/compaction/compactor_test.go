@@ -6,11 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
-	"github.com/tapedeck/tapedeck/core/group/grouptest"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
+	"github.com/tapedeck/tapedeck/core/group/grouptest"
 	"github.com/tapedeck/tapedeck/core/internal/diskspace"
 	"github.com/tapedeck/tapedeck/core/internal/work"
 	"github.com/tapedeck/tapedeck/core/model"

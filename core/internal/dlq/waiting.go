@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"

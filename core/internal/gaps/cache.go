@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

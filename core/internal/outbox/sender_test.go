@@ -4,10 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/core/group"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

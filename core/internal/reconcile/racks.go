@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

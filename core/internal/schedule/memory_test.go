@@ -6,12 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/group"
-
 	"pgregory.net/rapid"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
 	"github.com/tapedeck/tapedeck/core/internal/outbox"

@@ -9,12 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core/assert"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )

@@ -4,9 +4,10 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
-	"pgregory.net/rapid"
 )
 
 // Every message is in one of several batches, which are repeated unchanged until they succeed.

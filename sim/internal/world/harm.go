@@ -7,11 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tapedeck/tapedeck/core"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk"
 	"github.com/tapedeck/tapedeck/disk/record"

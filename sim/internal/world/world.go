@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/checker"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
 	"github.com/tapedeck/tapedeck/core/model"

@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/compat"
-
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

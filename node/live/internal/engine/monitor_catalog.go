@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
-
 	"github.com/tapedeck/tapedeck/core/model"
 )
 

@@ -34,7 +34,7 @@ type FetchResult struct {
 func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.Wait+c.cfg.CallTimeout)
+		ctx, cancel = context.WithTimeout(ctx, min(max(r.Wait, 0), forever)+c.cfg.CallTimeout)
 		defer cancel()
 	}
 	resp, err := query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.FetchResponse, error) {

@@ -87,6 +87,10 @@ type Client struct {
 
 // New makes a client. It does not connect yet.
 func New(cfg Config) (*Client, error) {
+	if err := checkTimeLimit("CallTimeout", cfg.CallTimeout); err != nil {
+		return nil, fromModel(err, false)
+	}
+	cfg.CallTimeout = min(cmp.Or(cfg.CallTimeout, 10*time.Second), forever)
 	cluster, err := newClusterIdentity(cfg.ClusterID)
 	if err != nil {
 		return nil, &Error{Code: connect.CodeInvalidArgument, Field: "ClusterID", Message: err.Error()}
@@ -100,18 +104,12 @@ func New(cfg Config) (*Client, error) {
 // newClientOf makes a client of a cluster. configured lists the base URLs that the
 // user gave; nil means cfg.Addresses.
 func newClientOf(cfg Config, cluster *clusterIdentity, configured []string) (*Client, error) {
-	if cfg.CallTimeout <= 0 {
-		cfg.CallTimeout = 10 * time.Second
-	}
 	n, err := newNodes(cfg, cluster, configured)
 	if err != nil {
 		return nil, err
 	}
 	return &Client{cfg: cfg, nodes: n, start: time.Now(), silence: streamSilence}, nil
 }
-
-// Close closes idle connections. It stops no producer or subscriber; Shutdown does.
-func (c *Client) Close() { c.nodes.closeIdle() }
 
 func (c *Client) now() model.Mono { return model.Mono(time.Since(c.start)) }
 

@@ -13,21 +13,24 @@ import (
 )
 
 // What no repetition heals ends a subscriber, and nobody is told that it is tried again.
-func TestANameThatCannotBeEndsItsSubscriber(t *testing.T) {
-	apptest.Run(t, apptest.Options{}, testANameThatCannotBeEndsItsSubscriber)
+func TestADeletedSubscriptionEndsItsSubscriber(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, testADeletedSubscriptionEndsItsSubscriber)
 }
 
-func testANameThatCannotBeEndsItsSubscriber(t *testing.T, cluster *apptest.Cluster) {
+func testADeletedSubscriptionEndsItsSubscriber(t *testing.T, cluster *apptest.Cluster) {
 	c := cluster.Client()
 	createTopic(t, c, "orders", 1, "mail")
-	s, err := c.Subscribe(t.Context(), "orders/mail", client.WithMember("A", false),
+	s, err := c.Subscribe(t.Context(), "orders/mail",
 		client.WithTrouble(func(err error) { t.Error("told to be tried again:", err) }))
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := c.DeleteSubscription(t.Context(), "orders/mail"); err != nil {
+		t.Fatal(err)
+	}
 	err = s.Run(within(t, time.Minute), func(context.Context, *client.Message) error { return nil })
 	var e *client.Error
-	if !errors.As(err, &e) || e.Code != connect.CodeInvalidArgument || e.Field != "member" {
+	if !errors.As(err, &e) || e.Code != connect.CodeNotFound {
 		t.Fatal(err)
 	}
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"time"
@@ -63,8 +64,16 @@ func (m *Message) Nack(delay time.Duration) {
 // renewed, so this is for work that outlasts the ack deadline in between.
 func (m *Message) Extend(by time.Duration) {
 	if m.from != nil {
-		m.from.extend(by)
+		m.from.extend(boundExtension(by))
 	}
+}
+
+// boundExtension returns the nearest extension that a broker accepts.
+func boundExtension(by time.Duration) time.Duration {
+	if by <= 0 {
+		return 0
+	}
+	return min(max(by, time.Second), 10*time.Minute)
 }
 
 // check rejects what encode would change.
@@ -94,6 +103,15 @@ func (m *Message) encode() batch.Message {
 	if !m.EventTime.IsZero() {
 		out.EventTime = model.Wall(m.EventTime.UnixNano())
 	}
+	return out
+}
+
+// encodeCopy is encode with a key and a payload of its own, in one allocation.
+func (m *Message) encodeCopy() batch.Message {
+	out := m.encode()
+	both := bytes.Join([][]byte{m.Key, m.Payload}, nil)
+	out.Key = both[:len(m.Key)]
+	out.Payload = both[len(m.Key):]
 	return out
 }
 

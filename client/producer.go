@@ -52,6 +52,7 @@ func WithoutIdempotence() ProducerOption {
 // default it waits 2 ms while messages come faster than they are answered, that is while a
 // request is under way or the last one took several; otherwise it leaves at once.
 // Under load, a partial batch also waits for responses to its partition's earlier requests.
+// It waits for at most half of the delivery timeout.
 func WithLinger(d time.Duration) ProducerOption {
 	return func(c *producerConfig) { c.session.Linger = d }
 }
@@ -104,6 +105,8 @@ type Producer struct {
 	telling   bool          // a goroutine runs callbacks
 	closed    bool
 	startErr  *Error // the last error that would end a call; see awaitReady
+
+	unreported unreportedFailures // since the last Flush
 }
 
 // waiting is a message without a result.
@@ -133,6 +136,9 @@ func (c *Client) NewProducer(ctx context.Context, topic string, opts ...Producer
 		o(&cfg)
 	}
 	if err := model.ValidateTopicName("topic", topic); err != nil {
+		return nil, fromModel(err, false)
+	}
+	if err := cfg.complete(); err != nil {
 		return nil, fromModel(err, false)
 	}
 	var err error
@@ -224,29 +230,31 @@ func abandoned(ctx context.Context) *Error {
 // PublishAsync hands a message over and returns; then is told its result later,
 // one at a time, in the order the answers come. It may publish, but must not wait for
 // a result, Flush or Close: the next result is told when it is back. When as many
-// messages wait as may, PublishAsync waits as long as ctx allows. Unless it returns an
-// error, the producer owns key and payload until the result. A panic in then ends the program.
+// messages wait as may, PublishAsync waits as long as ctx allows. It copies the message, so the
+// caller may reuse its memory at once. A panic in then ends the program. If then is nil, the
+// next Flush or Close reports a failure.
 func (p *Producer) PublishAsync(ctx context.Context, m *Message, then func(Result, error)) error {
-	return p.publish(ctx, m, then, func(token uint64) *model.Error {
-		return p.s.Add(p.c.now(), m.encode(), token)
+	return p.publish(ctx, m, then, func(own batch.Message, token uint64) *model.Error {
+		return p.s.Add(p.c.now(), own, token)
 	})
 }
 
 // PublishTo is PublishAsync to a partition chosen by the caller.
 func (p *Producer) PublishTo(ctx context.Context, partition uint32, m *Message, then func(Result, error)) error {
-	return p.publish(ctx, m, then, func(token uint64) *model.Error {
-		return p.s.AddTo(p.c.now(), model.Partition(partition), m.encode(), token)
+	return p.publish(ctx, m, then, func(own batch.Message, token uint64) *model.Error {
+		return p.s.AddTo(p.c.now(), model.Partition(partition), own, token)
 	})
 }
 
 func (p *Producer) publish(ctx context.Context, m *Message, then func(Result, error),
-	add func(uint64) *model.Error) error {
+	add func(batch.Message, uint64) *model.Error) error {
 	if err := m.check("message"); err != nil {
 		return err
 	}
+	own := m.encodeCopy()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.accept(ctx, waiting{then: then}, add)
+	return p.accept(ctx, waiting{then: then}, func(token uint64) *model.Error { return add(own, token) })
 }
 
 // accept adds one message to the session. It is called with mu held, and releases it while it waits for room.
@@ -300,8 +308,12 @@ func (p *Producer) release(token uint64) waiting {
 }
 
 // Flush sends what lingers and waits until every message published before it has its
-// result.
+// result. It fails if a message without a callback has failed since the last Flush.
 func (p *Producer) Flush(ctx context.Context) error {
+	return p.withUnreported(p.awaitResults(ctx))
+}
+
+func (p *Producer) awaitResults(ctx context.Context) error {
 	p.mu.Lock()
 	if p.untold == 0 {
 		p.mu.Unlock()
@@ -332,7 +344,9 @@ const callbackGrace = 250 * time.Millisecond
 // Close flushes as long as ctx allows, and ends the producer. What has no
 // result by then fails with ErrClosed and may be stored all the same. If callbacks
 // are still running 250 ms later, Close returns before them. A second call waits for the first.
-func (p *Producer) Close(ctx context.Context) error {
+func (p *Producer) Close(ctx context.Context) error { return p.close(ctx, callbackGrace) }
+
+func (p *Producer) close(ctx context.Context, grace time.Duration) error {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -343,7 +357,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.closed = true
 	p.signal() // who waits for room waits in vain
 	p.mu.Unlock()
-	err := p.Flush(ctx)
+	err := p.awaitResults(ctx)
 	p.cancel()
 	p.wg.Wait()
 	p.mu.Lock()
@@ -355,10 +369,10 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.waiting = nil
 	p.mu.Unlock()
 	go p.runCallbacks()
-	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), callbackGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 	defer cancel()
-	_ = p.Flush(grace) // it can only fail if the first one has
-	return err
+	_ = p.awaitResults(ctx) // it can only fail if the first one has
+	return p.withUnreported(err)
 }
 
 // awaitEnd waits for another call of Close.

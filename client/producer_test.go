@@ -134,7 +134,7 @@ func TestAResultMayPublish(t *testing.T) {
 		}
 		close(begin)
 		await(t, "the result of what was published then", told)
-		if err := p.Close(t.Context()); err != nil {
+		if err := p.Close(t.Context()); (err == nil) != answered {
 			t.Error(err)
 		}
 	}

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tapedeck/tapedeck/internal/session"
@@ -42,8 +44,43 @@ func (p *Producer) finish(w waiting, result Result, err error) {
 	}
 	if w.all != nil {
 		w.all.set(w.index, result, err)
+	} else if err != nil {
+		p.unreported.add(err)
 	}
 	p.reported(w.number)
+}
+
+// unreportedFailures is the error for failed messages that had no callback.
+type unreportedFailures struct {
+	count int
+	first error
+}
+
+func (e *unreportedFailures) add(err error) {
+	if e.count == 0 {
+		e.first = err
+	}
+	e.count++
+}
+
+// Error implements error.
+func (e *unreportedFailures) Error() string {
+	return fmt.Sprintf("%d of the messages without a callback failed; the first: %v", e.count, e.first)
+}
+
+// Unwrap returns the first message's error.
+func (e *unreportedFailures) Unwrap() error { return e.first }
+
+// withUnreported adds the failures that no caller has seen to err, and forgets them.
+func (p *Producer) withUnreported(err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	failures := p.unreported
+	p.unreported = unreportedFailures{}
+	if failures.count == 0 {
+		return err
+	}
+	return errors.Join(err, &failures)
 }
 
 // reported notes that the caller has the result of a message, and ends the flushes that waited only for it; mu is held.

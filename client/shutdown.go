@@ -3,20 +3,37 @@ package client
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
 )
 
+// closeTimeout bounds the Shutdown of Close, and then its wait for the callbacks of messages that have failed.
+const closeTimeout = 10 * time.Second
+
+// Close is Shutdown with ten seconds to finish. The messages that are still pending then fail with ErrClosed, and Close
+// waits up to ten more seconds for their callbacks. It logs failed messages without a callback to slog's default logger.
+func (c *Client) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if lost, isLost := errors.AsType[*unreportedFailures](c.shutdown(ctx, closeTimeout)); isLost {
+		slog.Error("tapedeck: the client was closed with unpublished messages", "error", lost)
+	}
+}
+
 // Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its
-// producers, as Producer.Close does, so that the last handlers can still publish. It ends with Close, and returns all
-// errors joined. A subscriber or producer that starts later fails with ErrClosed.
-func (c *Client) Shutdown(ctx context.Context) error {
-	defer c.Close()
+// producers, as Producer.Close does, so that the last handlers can still publish. It returns all errors joined.
+// A subscriber or producer that starts later fails with ErrClosed.
+func (c *Client) Shutdown(ctx context.Context) error { return c.shutdown(ctx, callbackGrace) }
+
+func (c *Client) shutdown(ctx context.Context, grace time.Duration) error {
+	defer c.nodes.closeIdle()
 	subscribersErr := c.subscribers.stopAll(ctx, (*Subscriber).Shutdown)
-	producersErr := c.producers.stopAll(ctx, (*Producer).Close)
+	producersErr := c.producers.stopAll(ctx, func(p *Producer, ctx context.Context) error { return p.close(ctx, grace) })
 	return errors.Join(subscribersErr, producersErr)
 }
 

@@ -53,21 +53,21 @@ func (c faultyConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+func withFaultyConns(cfg client.Config, isDown *atomic.Bool) client.Config {
+	dial := cfg.Dial
+	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		return faultyConn{Conn: conn, isDown: isDown}, err
+	}
+	return cfg
+}
+
 func TestALoopRepeatsAMessageWhoseLeaseWasLost(t *testing.T) {
 	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
 		settings := &tapedeckv1.CreateSubscriptionRequest{AckDeadline: durationpb.New(3 * time.Second)}
 		backlog(t, cluster.Client(), settings, 1, 1, 1)
 		var isDown atomic.Bool
-		cfg := cluster.ClientConfig()
-		dial := cfg.Dial
-		cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dial(ctx, network, address)
-			return faultyConn{Conn: conn, isDown: &isDown}, err
-		}
-		c, err := client.New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := unreachableClient(t, cluster, &isDown)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		calls := 0

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -45,10 +46,7 @@ func WithMember(name string, static bool) SubscriberOption {
 // subscription it is 5,000 at most. Within that bound, the subscriber holds about two seconds
 // of work for its handlers.
 func WithBuffer(messages int) SubscriberOption {
-	return func(c *subscriberConfig) {
-		c.session.MaxBuffered = messages
-		c.session.MaxMessages = uint32(min(max(messages/2, 1), 10_000))
-	}
+	return func(c *subscriberConfig) { c.session.MaxBuffered = messages }
 }
 
 // WithBufferBytes bounds the uncompressed size of the messages received and not yet processed, 64 MiB.
@@ -129,19 +127,13 @@ func (c *Client) Subscribe(ctx context.Context, subscription string, opts ...Sub
 		return nil, fromModel(bad, false)
 	}
 	cfg := subscriberConfig{session: session.ConsumerConfig{
-		Subscription: subscription, Member: model.MemberID(randomName("go")),
-		Seed: rand.Uint64(), Unpack: unpack, Started: model.Wall(time.Now().UnixNano()), Handover: true,
-		Prefetch: true,
+		Subscription: subscription, Seed: rand.Uint64(), Unpack: unpack, Started: model.Wall(time.Now().UnixNano()),
+		Handover: true, Prefetch: true,
 	}}
 	for _, o := range opts {
 		o(&cfg)
 	}
-	if bytes := cfg.session.MaxBufferedBytes; bytes < 0 {
-		bad = model.Invalid("WithBufferBytes", "is %d; use a positive size, or 0 for the default", bytes)
-		return nil, fromModel(bad, false)
-	}
-	if cfg.maxExtension < 0 {
-		bad = model.Invalid("WithMaxExtension", "is %v; use a positive time, or 0 for no limit", cfg.maxExtension)
+	if bad = cfg.complete(); bad != nil {
 		return nil, fromModel(bad, false)
 	}
 	s, err := c.awaitSubscription(ctx, subscription, cfg.trouble)
@@ -176,7 +168,10 @@ func (s *Subscriber) Member() string { return string(s.cfg.session.Member) }
 func (s *Subscriber) begin(ctx context.Context, handlers int, batch *batching) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.used || !s.c.subscribers.add(s) {
+	if s.used {
+		return fmt.Errorf("%w: a Subscriber runs only once; call Subscribe for another", ErrClosed)
+	}
+	if !s.c.subscribers.add(s) {
 		return ErrClosed
 	}
 	s.used = true

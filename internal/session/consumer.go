@@ -8,6 +8,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// DefaultBuffer is the default of ConsumerConfig.MaxBuffered.
+const DefaultBuffer = 2000
+
 // ConsumerConfig is fixed for a consumer's life. Zero fields take the default.
 type ConsumerConfig struct {
 	Subscription string // topic/name
@@ -65,7 +68,7 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 	def(&c.MaxMessages, 1000)
 	def(&c.MaxBytes, 4<<20)
 	def(&c.Wait, 5*time.Second)
-	def(&c.MaxBuffered, 2000)
+	def(&c.MaxBuffered, DefaultBuffer)
 	if c.Shared { // a heartbeat names each message whose lease it extends
 		c.MaxBuffered = min(c.MaxBuffered, maxNamed)
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
+// DefaultDeliveryTimeout is the default of ProducerConfig.DeliveryTimeout.
+const DefaultDeliveryTimeout = 2 * time.Minute
+
 // ProducerConfig is fixed for a producer's life. Zero fields take the default.
 type ProducerConfig struct {
 	Topic string
@@ -62,7 +65,7 @@ func (c ProducerConfig) withDefaults() ProducerConfig {
 	def(&c.InFlight, 32)
 	def(&c.MaxRequests, 128)
 	def(&c.TryTimeout, 6*time.Second)
-	def(&c.DeliveryTimeout, 2*time.Minute)
+	def(&c.DeliveryTimeout, DefaultDeliveryTimeout)
 	def(&c.MinBackoff, 20*time.Millisecond)
 	def(&c.MaxBackoff, 2*time.Second)
 	def(&c.TopicRefresh, 5*time.Minute)

@@ -39,6 +39,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (conn
 		dial = new(net.Dialer).DialContext
 	}
 	err = fmt.Errorf("%s has no address that --push-allow permits", host)
+	addresses = alternateFamilies(addresses)
 	for _, ip := range addresses[:min(len(addresses), maxAddresses)] {
 		attempt, cancel := context.WithTimeout(ctx, connectTimeout)
 		conn, err = dial(attempt, network, net.JoinHostPort(ip.Unmap().String(), port))
@@ -47,6 +48,27 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (conn
 		}
 	}
 	return nil, err
+}
+
+// alternateFamilies lets IPv6 and IPv4 take turns, as in RFC 8305, so that an unreachable one does not hide the other.
+func alternateFamilies(addresses []netip.Addr) (out []netip.Addr) {
+	var preferred, other []netip.Addr
+	for _, ip := range addresses {
+		if ip.Unmap().Is4() == addresses[0].Unmap().Is4() {
+			preferred = append(preferred, ip)
+		} else {
+			other = append(other, ip)
+		}
+	}
+	for i := range max(len(preferred), len(other)) {
+		if i < len(preferred) {
+			out = append(out, preferred[i])
+		}
+		if i < len(other) {
+			out = append(out, other[i])
+		}
+	}
+	return out
 }
 
 // resolve returns the permitted addresses of a host.

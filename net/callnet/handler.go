@@ -2,6 +2,7 @@ package callnet
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -31,6 +33,8 @@ type Handler struct {
 	Server *connect.Server
 	// Context ends all connections.
 	Context context.Context //nolint:containedctx // of the node that serves
+	// KeepAlive, if set, ends a connection too, but only between two calls.
+	KeepAlive context.Context //nolint:containedctx // of the node that serves
 	// MaxBytes of a request are taken.
 	MaxBytes int
 	// Idle is how long a connection may be without a call, Patience how long a request may
@@ -65,7 +69,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	c := &caller{Handler: h, conn: conn, in: bufio.NewReaderSize(conn, readBytes), info: connect.CallInfo{
 		PeerAddr: conn.RemoteAddr().String(), Protocol: protocol, Codec: connect.CodecNameProto,
 	}}
-	for c.serve() == nil {
+	keepAlive := cmp.Or(h.KeepAlive, h.Context)
+	defer context.AfterFunc(keepAlive, c.closeIfIdle)()
+	for keepAlive.Err() == nil && c.serve() == nil {
 	}
 }
 
@@ -75,6 +81,14 @@ type caller struct {
 	conn net.Conn
 	in   *bufio.Reader
 	info connect.CallInfo
+
+	hasCall atomic.Bool
+}
+
+func (c *caller) closeIfIdle() {
+	if !c.hasCall.Load() {
+		_ = c.conn.Close()
+	}
 }
 
 // serve takes one call. After an error there will be no other.
@@ -86,6 +100,8 @@ func (c *caller) serve() error {
 	if _, err := io.ReadFull(c.in, head[:]); err != nil {
 		return err
 	}
+	c.hasCall.Store(true)
+	defer c.hasCall.Store(false)
 	size := int64(binary.LittleEndian.Uint32(head[:])) - (askBytes - sizeBytes)
 	name := int64(head[askBytes-1])
 	if size < name {

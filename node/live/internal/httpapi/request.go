@@ -43,7 +43,10 @@ func (s *Server) observe(next connect.ServerFunc) connect.ServerFunc {
 			charge: s.control.NewCharge(ctx), mustNotRunLate: mustNotRunLate(spec)}
 		defer t.charge.Release()
 		defer t.endTurn()
-		return next(ctx, spec, t)
+		if spec.StreamType == connect.StreamTypeUnary {
+			return next(ctx, spec, t)
+		}
+		return s.whileAvailable(ctx, func(ctx context.Context) error { return next(ctx, spec, t) })
 	}
 }
 

@@ -65,6 +65,8 @@ type Server struct {
 	metrics *metrics.Metrics
 	pauses  *connlimit.Pauses
 
+	availability *availability
+
 	client    *connect.Server // Tapedeck's services
 	served    *served         // the list of routes
 	rpcRoutes map[string]bool // mux patterns whose handlers go through observe
@@ -74,7 +76,8 @@ type Server struct {
 // New returns a server for the services of d and for its peers.
 func New(cfg Config, d *services.Dispatcher) *Server {
 	s := &Server{cfg: cfg, rpc: d, engine: d.Engine, guard: d.Guard, control: d.Control, metrics: d.Metrics,
-		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}, pauses: connlimit.NewPauses()}
+		served: new(served), rpcRoutes: map[string]bool{}, adapted: map[string]bool{}, pauses: connlimit.NewPauses(),
+		availability: newAvailability()}
 	s.client = connect.NewServer(s.observe)
 	d.Register(s.client)
 	s.Server = s.assemble()
@@ -84,6 +87,7 @@ func New(cfg Config, d *services.Dispatcher) *Server {
 // Run serves until Shutdown or Close. Any other end fails the node.
 func (s *Server) Run() {
 	go s.pauses.Run(s.engine.Context()) // requests outlast Serve
+	s.engine.Go(func() { s.watchAvailability(s.engine.Context()) })
 	listener := s.control.MeterHeaders(s.control.Conns.Listen(s.cfg.Credentials.Listen(s.cfg.Listener)))
 	if err := s.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		s.engine.Fail(fmt.Errorf("serve at %s: %w", s.cfg.Listener.Addr(), err))
@@ -129,8 +133,8 @@ func (s *Server) assemble() *http.Server {
 	protocols.SetUnencryptedHTTP2(true)
 	guarded := s.authenticated(mux, s.limitConnections(s.served.named(unbufferedStreams(mux))))
 	return &http.Server{
-		Handler: s.limitHeaders(s.requireTLS(s.guardBrowsers(
-			s.cors().Handler(s.checkCluster(s.checkRecovery(s.redirectBrowsers(guarded))))))),
+		Handler: s.closeBusyConnections(s.limitHeaders(s.requireTLS(s.guardBrowsers(
+			s.cors().Handler(s.checkCluster(s.checkRecovery(s.redirectBrowsers(guarded)))))))),
 		Protocols: protocols, HTTP2: http2,
 		ConnContext: s.connContext, ConnState: s.connState, MaxHeaderBytes: admission.MaxHeaderBytes,
 		// Only their size limits the headers, not their number.
@@ -152,7 +156,8 @@ func (s *Server) frames() http.Handler {
 		ctx, disconnect := context.WithCancel(ctx)
 		defer disconnect()
 		defer context.AfterFunc(s.engine.Recovery().Superseded, disconnect)()
-		h := callnet.Handler{Server: s.client, MaxBytes: model.MaxLargeRequestBytes, Idle: idleTimeout, Context: ctx}
+		h := callnet.Handler{Server: s.client, MaxBytes: model.MaxLargeRequestBytes, Idle: idleTimeout, Context: ctx,
+			KeepAlive: s.availability.current.Load()}
 		s.control.AccountFrames(r.Context(), &h,
 			func(procedure string) *model.Error { return s.guard.CheckLargeRequest(ctx, procedure) })
 		h.ServeHTTP(w, r)

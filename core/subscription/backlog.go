@@ -28,9 +28,13 @@ type backlog struct {
 	supply     *supply                   // nil until needed, and after a pull has reported a read
 }
 
+// backlogSummaries caches a backlog for each kind of terms.
+type backlogSummaries struct{ all, early, untried *backlog }
+
 type memberBacklog struct {
 	leased       uint64
-	bytes        uint64 // of the leased messages whose size is known
+	unreceived   uint64 // of those; see isUnreceived
+	bytes        uint64 // of the other leased messages, if their size is known
 	keyReady     bool   // a message is ready whose key this member holds
 	holdsSuspect bool
 	since        model.Mono // when its oldest lease began; 0: it has none
@@ -80,7 +84,7 @@ func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
 		members: map[uint64]*memberBacklog{}, partitions: make([]partitionBacklog, len(d.st.Partitions())),
 		isolated: map[state.Place]isolation{}}
 	for i := range d.st.Partitions() {
-		b.partitions[i].leased = b.addLeases(d.noted(model.Partition(i)), t)
+		b.partitions[i].leased = b.addLeases(d, d.noted(model.Partition(i)), t)
 	}
 	if d.st.Keyed() {
 		d.findSurplus(h, b)
@@ -117,7 +121,7 @@ func (d *sharedDelivery) isCurrent(b *backlog, now model.Mono, t *terms) bool {
 }
 
 // addLeases counts a partition's leases by member and returns their number.
-func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
+func (b *backlog) addLeases(d *sharedDelivery, p notedPartition, t *terms) (leased int) {
 	var mb *memberBacklog
 	var session uint64
 	for l := range p.timedLeases() {
@@ -135,7 +139,11 @@ func (b *backlog) addLeases(p notedPartition, t *terms) (leased int) {
 		}
 		mb.latestDelivery = max(mb.latestDelivery, l.Delivery)
 		mb.leased += l.Count()
-		mb.bytes += uint64(l.Bytes) * l.Count()
+		if d.isUnreceived(&l) {
+			mb.unreceived += l.Count()
+		} else {
+			mb.bytes += uint64(l.Bytes) * l.Count()
+		}
 		leased += int(l.Count())
 	}
 	b.leased += uint64(leased)

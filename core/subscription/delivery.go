@@ -81,6 +81,8 @@ type delivery interface {
 	blocksOthers(at state.Place) bool
 	// renewUnread returns the call's UnreadExtended.Deliveries.
 	renewUnread(h group.Host, req *call.ExtendUnreadLeases) []uint64
+	// unreceived counts a member's leases that were lost with one of its streams.
+	unreceived(h group.Host, mb *state.Member, t *terms) uint64
 	// hasUntried reports whether a breaker's search has messages left.
 	hasUntried(h group.Host) bool
 	// leasedEnds returns where the leases end that Apply does not know of.
@@ -208,7 +210,12 @@ func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
 func (m *Machine) memberTerms(h group.Host, st *state.Subscription, id model.MemberID, inFlight uint32) terms {
 	t, ls := m.terms(h, st.ID()), m.lead.subscription(st.ID())
 	if inFlight > 0 {
-		t.member = min(t.member, uint64(inFlight))
+		// A client's own limit is for the messages that it has.
+		ownLimit := uint64(inFlight)
+		if mb := st.Member(id); mb != nil {
+			ownLimit += m.delivery(st).unreceived(h, mb, &t)
+		}
+		t.member = min(t.member, ownLimit)
 	}
 	s := ls.sessions[id]
 	isDraining := s != nil && s.drain != nil

@@ -61,6 +61,8 @@ type receiptTracker struct {
 
 	unread   []receiptDelivery // in ascending order
 	lastRead receiptDelivery
+	// The deliveries from firstLost to lastLost include those that ended streams have left unread; 0: none.
+	firstLost, lastLost uint64
 
 	sentBytes uint64
 	readBytes uint64 // including those that were forgotten
@@ -188,6 +190,21 @@ func (t *receiptTracker) Lost() {
 	}
 	t.unread = nil
 	t.readBytes = t.sentBytes
+}
+
+// Reconnected takes the start of another stream, whose client has not read what remains of the previous one.
+func (t *receiptTracker) Reconnected() {
+	if len(t.unread) > 0 {
+		t.firstLost = cmp.Or(t.firstLost, t.unread[0].number)
+		t.lastLost = t.unread[len(t.unread)-1].number
+	}
+	t.Lost()
+}
+
+// WasLost reports whether a delivery that the client has not extended was lost with a stream. A client that does not
+// extend its leases on receipt may be working on it.
+func (t *receiptTracker) WasLost(number uint64) bool {
+	return t.extends && t.firstLost <= number && number <= t.lastLost
 }
 
 // Idle reports that the client holds no message. It is not waiting for its handlers to end, then, and starts anew.

@@ -22,18 +22,12 @@ import (
 // libraries use it.
 const assumedDeadline = time.Minute
 
-// streamClient is what a leader remembers of the client of a Pub/Sub stream.
-type streamClient struct {
-	receiptTracker
-	stream uint64 // see call.Buffered
-}
-
-func newStreamClient(mb *state.Member) *streamClient {
-	return &streamClient{receiptTracker: receiptResume(mb.ExtendsOnReceipt())}
+func newStreamClient(mb *state.Member) *receiptTracker {
+	return new(receiptResume(mb.ExtendsOnReceipt()))
 }
 
 // noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
-func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *streamClient {
+func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *receiptTracker {
 	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, req.Buffered)
 	if consumer != call.ConsumerPubSubStream {
 		return nil
@@ -41,12 +35,36 @@ func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *streamClien
 	if c.client == nil {
 		c.client = newStreamClient(mb)
 	}
-	if c.client.stream != req.Buffered.Stream {
-		c.client.Lost() // what the earlier stream has sent may be lost
-	}
-	c.client.stream = req.Buffered.Stream
 	return c.client
 }
+
+// noteSequence takes the sequence number of a member's pull, before it is granted. Each stream starts at its own
+// opening time and counts up by one, so a larger step is the first pull of another stream.
+func (d *sharedDelivery) noteSequence(h group.Host, c *competing, req *call.Grant, t *terms) {
+	if c.client == nil || req.PullSequence <= c.sequence+1 {
+		return
+	}
+	c.client.Reconnected()
+	d.summaries = backlogSummaries{}
+	t.member = d.m.memberTerms(h, d.st, req.Member, req.MaxInFlight).member
+}
+
+// isUnreceived reports whether a lease was sent on an earlier stream of a client that has not read it.
+func (d *sharedDelivery) isUnreceived(l *lease.Timed) bool {
+	c := d.workers[l.Session]
+	return c != nil && c.client != nil && !l.IsExtended && c.client.WasLost(l.Delivery)
+}
+
+// unreceived implements delivery.
+func (d *sharedDelivery) unreceived(h group.Host, mb *state.Member, t *terms) uint64 {
+	if c := d.workers[mb.Joined()]; c == nil || c.client == nil {
+		return 0
+	}
+	return d.backlog(h, t).member(mb.Joined()).unreceived
+}
+
+// unreceived implements delivery.
+func (*orderedDelivery) unreceived(group.Host, *state.Member, *terms) uint64 { return 0 }
 
 // sendRoom returns the bytes that a member's send window has left.
 func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
@@ -62,7 +80,7 @@ func (c *competing) sendRoom(now model.Mono, held memberBacklog) uint64 {
 }
 
 // hasShortLeases reports whether a client's leases last for shortLease until it extends them.
-func (d *sharedDelivery) hasShortLeases(client *streamClient) bool {
+func (d *sharedDelivery) hasShortLeases(client *receiptTracker) bool {
 	if client == nil || !client.ExtendsOnReceipt() {
 		return false
 	}

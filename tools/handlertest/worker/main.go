@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/testkit/handlerworker"
+	"github.com/tapedeck/tapedeck/tools/handlertest"
 )
 
 // settings are explained in package handlertest.
@@ -23,7 +23,7 @@ type settings struct {
 	ReuseBuffers                               bool
 }
 
-type event = handlerworker.Event
+type event = handlertest.Event
 
 type worker struct {
 	settings
@@ -32,7 +32,7 @@ type worker struct {
 
 func main() {
 	w := &worker{}
-	handlerworker.Main(&w.settings, w.run)
+	handlertest.Main(&w.settings, w.run)
 }
 
 func (w *worker) run(stopped context.Context) error {
@@ -48,7 +48,7 @@ func (w *worker) run(stopped context.Context) error {
 	if err != nil {
 		return err
 	}
-	return handlerworker.Serve(stopped, w.Form, func(stopped context.Context) error {
+	return handlertest.Serve(stopped, w.Form, func(stopped context.Context) error {
 		if w.Form == "publish" {
 			return w.publish(stopped, c)
 		}
@@ -104,7 +104,7 @@ func (w *worker) handle(ctx context.Context, messages ...*client.Message) error 
 			Payload: string(m.Payload)}.Print()
 		isPoison = isPoison || m.Offset == 0
 	}
-	if (isPoison && w.Poison != "") || handlerworker.IsBad(messages[0].Payload) {
+	if (isPoison && w.Poison != "") || handlertest.IsBad(messages[0].Payload) {
 		return w.fail(call)
 	}
 	select {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/handlerworker"
+	"github.com/tapedeck/tapedeck/tools/handlertest"
 )
 
 // settings are explained in package handlertest.
@@ -27,8 +27,8 @@ type worker struct {
 
 func main() {
 	w := &worker{}
-	handlerworker.Main(&w.settings, func(stopped context.Context) error {
-		return handlerworker.Serve(stopped, w.Form, w.consume)
+	handlertest.Main(&w.settings, func(stopped context.Context) error {
+		return handlertest.Serve(stopped, w.Form, w.consume)
 	})
 }
 
@@ -39,7 +39,7 @@ func (w *worker) consume(stopped context.Context) error {
 		return err
 	}
 	defer c.Close()
-	handlerworker.Event{Event: "subscribed"}.Print()
+	handlertest.Event{Event: "subscribed"}.Print()
 	for stopped.Err() == nil {
 		fetches := c.PollFetches(stopped)
 		fetches.EachError(func(topic string, partition int32, err error) {
@@ -59,12 +59,12 @@ func (w *worker) consume(stopped context.Context) error {
 // handle is the application's handler.
 func (w *worker) handle(r *kgo.Record) (succeeded bool) {
 	w.calls++
-	handlerworker.Event{Event: "start", Call: w.calls, Key: string(r.Key), Payload: string(r.Value)}.Print()
-	if handlerworker.IsBad(r.Value) {
-		handlerworker.Event{Event: "end", Call: w.calls, Result: "failed"}.Print()
+	handlertest.Event{Event: "start", Call: w.calls, Key: string(r.Key), Payload: string(r.Value)}.Print()
+	if handlertest.IsBad(r.Value) {
+		handlertest.Event{Event: "end", Call: w.calls, Result: "failed"}.Print()
 		return false
 	}
 	time.Sleep(time.Duration(w.DelayMs) * time.Millisecond)
-	handlerworker.Event{Event: "end", Call: w.calls, Result: "succeeded"}.Print()
+	handlertest.Event{Event: "end", Call: w.calls, Result: "succeeded"}.Print()
 	return true
 }

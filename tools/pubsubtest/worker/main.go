@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tapedeck/tapedeck/internal/testkit/handlerworker"
+	"github.com/tapedeck/tapedeck/tools/handlertest"
 )
 
 // settings are explained in package handlertest.
@@ -26,7 +26,7 @@ type settings struct {
 	ExactlyOnce                   bool
 }
 
-type event = handlerworker.Event
+type event = handlertest.Event
 
 type worker struct {
 	settings
@@ -35,7 +35,7 @@ type worker struct {
 
 func main() {
 	w := &worker{}
-	handlerworker.Main(&w.settings, w.run)
+	handlertest.Main(&w.settings, w.run)
 }
 
 func (w *worker) run(stopped context.Context) error {
@@ -50,7 +50,7 @@ func (w *worker) run(stopped context.Context) error {
 	if err != nil {
 		return err
 	}
-	return handlerworker.Serve(stopped, w.Form, func(stopped context.Context) error {
+	return handlertest.Serve(stopped, w.Form, func(stopped context.Context) error {
 		s := c.Subscriber("work")
 		lease := time.Duration(w.LeaseMs) * time.Millisecond
 		s.ReceiveSettings.MinDurationPerAckExtension = lease
@@ -64,7 +64,7 @@ func (w *worker) run(stopped context.Context) error {
 func (w *worker) handle(_ context.Context, m *pubsub.Message) {
 	call := w.calls.Add(1)
 	event{Event: "start", Call: call, Key: m.OrderingKey, Payload: string(m.Data)}.Print()
-	isBad := handlerworker.IsBad(m.Data)
+	isBad := handlertest.IsBad(m.Data)
 	if !isBad {
 		time.Sleep(time.Duration(w.DelayMs) * time.Millisecond)
 	}

@@ -1,6 +1,4 @@
-// Package handlerworker has what the Go workers of tools/handlertest share. That package explains their settings and
-// events.
-package handlerworker
+package handlertest
 
 import (
 	"bytes"
@@ -12,6 +10,8 @@ import (
 	"syscall"
 	"time"
 )
+
+// This file has what the Go workers share.
 
 // Event is a line of a worker's output.
 type Event struct {

@@ -15,7 +15,9 @@ type testStream struct {
 	*bench
 	member     model.MemberID
 	stated     call.Consumer // from cluster version 7
-	reconnects uint64
+	limit      uint32        // the client's own, of messages
+	opened     uint64        // 0: the next pull opens a stream
+	sequence   uint64        // of the latest pull
 	unextended []uint64
 }
 
@@ -23,16 +25,21 @@ type testStream struct {
 func (s *testStream) take(end model.Offset) *call.Delivered {
 	s.Helper()
 	s.Advance(5 * time.Millisecond)
-	sequence := uint64(s.Mono)
-	granted := must[*call.Granted](s.bench, &call.Grant{Target: target(), Member: s.member, PullSequence: sequence,
-		Detached: &call.Detached{Lease: time.Minute}})
+	s.sequence++
+	if s.opened == 0 {
+		s.opened = uint64(s.Mono)
+		s.sequence = s.opened
+	}
+	granted := must[*call.Granted](s.bench, &call.Grant{Target: target(), Member: s.member, PullSequence: s.sequence,
+		MaxInFlight: s.limit, Detached: &call.Detached{Lease: time.Minute}})
 	i := slices.IndexFunc(granted.Ranges, func(r call.Range) bool { return r.From < end })
 	if i < 0 {
 		return &call.Delivered{}
 	}
-	req := s.detachedRead(sequence, granted.Ranges[i].From, end)
+	req := s.detachedRead(s.sequence, granted.Ranges[i].From, end)
 	req.Member = s.member
-	req.Buffered = call.Buffered{On: true, Stream: 1 + s.reconnects}
+	req.Buffered = call.Buffered{On: true, Stream: s.opened}
+	req.MaxInFlight = s.limit
 	req.Consumer = s.stated
 	delivered := must[*call.Delivered](s.bench, req)
 	s.unextended = append(s.unextended, delivered.Delivery)
@@ -84,6 +91,25 @@ func TestUnreadMessagesExpireSoonAfterTheirStream(t *testing.T) {
 	if got := s.attempts(1, 2); !slices.Equal(got, []uint32{1, 1}) {
 		t.Errorf("the expiries have used %v attempts", got)
 	}
+}
+
+func TestANewStreamsLimitCountsOnlyWhatItsClientHasRead(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	s.limit = 2
+	s.extendNamed(s.take(1), 0, time.Minute)
+	s.take(2)
+	s.live(4 * time.Second)
+	s.wantGave(s.take(4))
+	s.opened = 0
+	s.wantGave(s.take(4), got{2, 1})
+	s.wantGave(s.take(4))
+
+	// A client that extends nothing may have read all of them.
+	s = newStream(t, model.SubscriptionSettings{})
+	s.limit = 2
+	s.take(2)
+	s.opened = 0
+	s.wantGave(s.take(4))
 }
 
 func TestANewLeaderKnowsThatAClientExtendsOnReceipt(t *testing.T) {
@@ -398,7 +424,7 @@ func TestAClientThatReadsNoneOfItsStreamsGetsNoMoreUntilItIsIdle(t *testing.T) {
 	for attempt := range uint32(2) {
 		s.wantGave(s.take(2), got{1, attempt + 1})
 		s.keepAlive(30 * time.Second)
-		s.reconnects++
+		s.opened = 0
 	}
 	s.wantGave(s.take(2))
 	s.ackNamed(running, 0)

@@ -63,7 +63,7 @@ func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
 	if r, err = parsed(t, "--config", file, "topic", "create", "x"); err != nil {
 		t.Fatal(err)
 	}
-	if c := r.Topic.Create; c.Partitions != 3 || c.Replicas != 1 {
+	if c := r.Topic.Create; c.Partitions != 3 || *c.Replicas != 1 {
 		t.Errorf("topic create is %+v", c)
 	}
 	if r.Serve.LogLevel != "info" {

@@ -45,13 +45,7 @@ func (b Backend) Call(ctx context.Context, c call.Client, wait time.Duration) (c
 
 // NodeCount returns the number of nodes in the cluster, reachable or not, or 0 if that is unknown.
 // It needs no permission.
-func (b Backend) NodeCount() int {
-	result, _ := b.dispatcher.Guard.Ask(b.dispatcher.Engine.Context(), &call.GetCluster{Group: model.MetaGroup}, 0)
-	if cluster, ok := result.(*call.GetClusterResult); ok {
-		return len(cluster.Nodes)
-	}
-	return 0
-}
+func (b Backend) NodeCount() int { return b.dispatcher.NodeCount() }
 
 // Principal returns the name of the caller, or "" if authentication is off.
 func (Backend) Principal(ctx context.Context) string {

@@ -74,6 +74,9 @@ type Config struct {
 	ObjectStore objectstore.Store
 	// Placement configures repair and balancing. Zero fields mean no rack, 10 minutes and 64 MiB per second.
 	Placement core.Placement
+	// AllowSingleReplica gives one replica to a topic that is created without a count in a cluster of fewer than three
+	// nodes. Otherwise that creation fails.
+	AllowSingleReplica bool
 	// Push turns on the delivery of push subscriptions.
 	Push PushConfig
 	// Kafka turns on the Kafka listener.

@@ -167,6 +167,7 @@ func (n *Node) start(h engine.Host) {
 		Engine: e, Guard: n.guard, Control: n.control, Directory: n.directory, Metrics: n.metrics, Log: n.log,
 		ObjectStore: cfg.ObjectStore, Intercept: cfg.interceptor(), Push: n.push,
 		Refusals: services.NewRefusalLog(string(cfg.ID), n.log), ServesPubSub: cfg.Adapter != nil,
+		AllowSingleReplica: cfg.AllowSingleReplica,
 	}
 	n.guard.OnPublishThrottle = d.RecordPublishThrottle
 	n.server = httpapi.New(httpapi.Config{

@@ -250,7 +250,7 @@ func (n *node) start(peers []model.Node, configure func(*live.Config) error) (er
 	}
 	cfg := live.Config{
 		ID: n.self.ID, Peers: peers, FS: n.folder, Journal: journal.New(filepath.Join(n.dir, "journal")),
-		Listener: n.listener, Log: slog.New(slog.DiscardHandler),
+		Listener: n.listener, Log: slog.New(slog.DiscardHandler), AllowSingleReplica: true,
 		OpenFiles: osdisk.DescriptorLimit() / (len(peers) + 1), // the test keeps one share
 	}
 	if err := configure(&cfg); err != nil {

@@ -198,7 +198,7 @@ type CreateTopicRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The number of partitions (default 1).
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// The replication factor: 1, 3 or 5 (default 3).
+	// The replication factor: 1, 3 or 5. Default: 3, or 1 on a dev cluster of fewer than three nodes.
 	Replicas uint32 `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Default: 7 days. A value of 9223372037s or more means forever, and is reported as
 	// 9223372036.854775807s.

@@ -34,7 +34,7 @@ type topicCreateCmd struct {
 	Flags
 	Name            string         `arg:"" help:"${topic_name_help}"`
 	Partitions      uint32         `help:"Number of partitions." default:"1" least:"1"`
-	Replicas        uint32         `help:"Replication factor: 1, 3 or 5." default:"3" least:"1"`
+	Replicas        *uint32        `help:"Replication factor: 1, 3 or 5 (default: 3)." least:"1" placeholder:"N"`
 	Retention       *time.Duration `help:"${retention_help}" forever:""`
 	LocalRetention  time.Duration  `help:"${local_retention_help}" forever:""`
 	RetentionBytes  cli.ByteSize   `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
@@ -49,8 +49,12 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	if c.Retention != nil {
 		retention = *c.Retention
 	}
+	var replicas uint32
+	if c.Replicas != nil {
+		replicas = *c.Replicas
+	}
 	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
-		Name: c.Name, Partitions: c.Partitions, Replicas: c.Replicas, RetentionTime: optional(retention),
+		Name: c.Name, Partitions: c.Partitions, Replicas: replicas, RetentionTime: optional(retention),
 		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
 		LocalRetentionTime: optional(c.LocalRetention), Cleanup: c.request(),
 	})
@@ -61,8 +65,25 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	if c.Retention != nil && retention == 0 {
 		p.std.Notef("--retention 0 selects the default; use --retention forever to remove the time limit")
 	}
-	return p.value(resp, "topic %s: %s, %s each", c.Name,
-		cli.Count(c.Partitions, "partition"), cli.Count(c.Replicas, "replica"))
+	size := cli.Count(c.Partitions, "partition")
+	if replicas == 0 {
+		replicas = replicasOf(ctx, cl, c.Name)
+	}
+	if replicas > 0 {
+		size += ", " + cli.Count(replicas, "replica") + " each"
+	}
+	return p.value(resp, "topic %s: %s", c.Name, size)
+}
+
+// replicasOf returns 0 if the count cannot be read. Unlike GetTopic, a list does not wait for the partitions' leaders.
+func replicasOf(ctx context.Context, cl *client.Client, name string) uint32 {
+	topics, _ := cl.ListTopics(ctx)
+	for _, t := range topics {
+		if t.GetName() == name {
+			return t.GetReplicas()
+		}
+	}
+	return 0
 }
 
 // optional leaves a zero duration out of a request.

@@ -97,8 +97,9 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 		n, err := data.storage.startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
 			GuardBrowsers: true, AllowedHosts: hosts, Adapter: data.pubsub.adapter(), Kafka: kafka,
-			Push:   live.PushConfig{Allow: data.pushAllow},
-			Memory: data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
+			AllowSingleReplica: true,
+			Push:               live.PushConfig{Allow: data.pushAllow},
+			Memory:             data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),
 		}, filepath.Join(dir, string(peers[i].ID)), data.Journal)
 		if err != nil {
 			closeAll(listeners[i:])

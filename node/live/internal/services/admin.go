@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -35,6 +37,12 @@ func (n admin) CreateTopic(
 		return nil, n.WireError(failure)
 	}
 	version, err := n.change(ctx, withCleanup(c, cleanup))
+	// The refusal comes first, because a node that is catching up counts too few nodes.
+	mayLackNodes := c.Settings.Replicas == 0 && connect.CodeOf(err) == connect.CodeFailedPrecondition
+	if n.AllowSingleReplica && mayLackNodes && n.NodeCount() < model.DefaultReplicas {
+		c.Settings.Replicas = 1
+		version, err = n.change(ctx, withCleanup(c, cleanup))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,8 @@ type Dispatcher struct {
 	Refusals  *RefusalLog
 	// ServesPubSub says that the node has an adapter.
 	ServesPubSub bool
+	// AllowSingleReplica is that of live.Config.
+	AllowSingleReplica bool
 	// The fields of live.Config with these names; both may be nil:
 	ObjectStore objectstore.Store
 	Intercept   Interceptor
@@ -103,6 +105,15 @@ func askFor[T call.ClientResult](ctx context.Context, n *Dispatcher, c call.Clie
 		return answer, n.WireError(model.Errorf(model.Internal, "%T was answered by %T", c, result))
 	}
 	return answer, nil
+}
+
+// NodeCount returns the number of nodes in the cluster, reachable or not, or 0 if that is unknown.
+func (d *Dispatcher) NodeCount() int {
+	result, _ := d.Guard.Ask(d.Engine.Context(), &call.GetCluster{Group: model.MetaGroup}, 0)
+	if cluster, ok := result.(*call.GetClusterResult); ok {
+		return len(cluster.Nodes)
+	}
+	return 0
 }
 
 // respond makes a call and encodes its answer.

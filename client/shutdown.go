@@ -16,7 +16,7 @@ import (
 const closeTimeout = 10 * time.Second
 
 // Close is Shutdown with ten seconds to finish. The messages that are still pending then fail with ErrClosed, and Close
-// waits up to ten more seconds for their callbacks. It logs failed messages without a callback to slog's default logger.
+// waits up to ten more seconds for their callbacks. It logs the failures that have no callback with slog.
 func (c *Client) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()

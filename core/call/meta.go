@@ -71,7 +71,7 @@ type CreateSubscription struct {
 type UpdateSubscription struct {
 	Subscription string
 	Settings     model.SubscriptionSettings
-	// KeepPushSettings, with model.NoPush, removes only the endpoint; see model.Push.WithoutEndpoint.
+	// KeepPushSettings, with model.NoPush, removes only the endpoint; see PushWithoutEndpoint.
 	// It needs cluster version 6.
 	KeepPushSettings bool
 }

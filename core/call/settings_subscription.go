@@ -1,6 +1,7 @@
 package call
 
 import (
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/compat"
@@ -26,6 +27,7 @@ const (
 	maxInFlight            = 1_000_000
 	maxStuckAfter          = 7 * 24 * time.Hour
 	maxBacklogWait         = 365 * 24 * time.Hour
+	maxContentTypeBytes    = 255
 )
 
 // SubscriptionSettings has a row for every field of model.SubscriptionSettings except Mode and KeyOrdered, which
@@ -78,11 +80,27 @@ var SubscriptionSettings = SettingsTable[model.SubscriptionSettings]{[]settingsR
 	subscriptionSetting[time.Duration]{name: "max_backlog_wait", check: between(minTimeout, maxBacklogWait),
 		reset: model.NeverExpires, optional: true, tag: firstSettingTag + 7, since: compat.V7, code: (*wire.Codec).Duration,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MaxBacklogWait }},
+	subscriptionSetting[string]{name: "push.content_type", check: checkContentType, verb: "%q",
+		reset: model.NoName, optional: true, tag: firstSettingTag + 8, since: compat.V8, code: wire.String[string],
+		field: func(s *model.SubscriptionSettings) *string { return &s.PushContentType }},
 }}
 
 func checkPubSubName(name, value string) *model.Error {
 	_, _, err := model.ParsePubSubName(name, value, "subscriptions")
 	return err
+}
+
+// checkContentType accepts what an HTTP header can carry, if it has the form type/subtype.
+func checkContentType(name, value string) *model.Error {
+	mediaType, _, _ := strings.Cut(value, ";")
+	kind, subtype, _ := strings.Cut(strings.TrimRight(mediaType, " "), "/")
+	isMediaType := kind != "" && subtype != "" && !strings.ContainsAny(kind+subtype, ` /:,"*`)
+	isPrintable := !strings.ContainsFunc(value, func(c rune) bool { return c < ' ' || c > '~' })
+	if !isMediaType || !isPrintable || len(value) > maxContentTypeBytes {
+		return model.Invalid(name, "%.64q is not a media type such as application/json, of at most %d ASCII characters",
+			value, maxContentTypeBytes)
+	}
+	return nil
 }
 
 func checkToggle(name string, t model.Toggle) *model.Error {

@@ -134,3 +134,41 @@ func TestARecoveryKeepsASecretWithoutAnEndpointOnlyIfItIsCurrent(t *testing.T) {
 		}
 	}
 }
+
+func TestAContentTypeLastsAsLongAsItsFormat(t *testing.T) {
+	const csv = "text/csv; charset=utf-8"
+	m := machineAtV2(t)
+	raw := model.Push{URL: "https://a.test", Format: model.PushRaw}
+	setType := func(contentType string, push model.Push) *call.UpdateSubscription {
+		update := updatePush(push)
+		update.Settings.PushContentType = contentType
+		return update
+	}
+	expect := func(want string) {
+		t.Helper()
+		if err := m.Restore(m.Snapshot()); err != nil {
+			t.Fatal(err)
+		}
+		if d, _ := m.state.Subscription("hooks/s"); d.Settings.PushContentType != want {
+			t.Fatalf("the content type is %q, want %q", d.Settings.PushContentType, want)
+		}
+	}
+	applyAll(t, m, model.OK, &call.CreateTopic{Name: "hooks", Settings: model.TopicSettings{Replicas: 1}},
+		&call.SetClusterVersion{Version: compat.V7}, createPush(raw))
+	applyAll(t, m, model.FailedPrecondition, setType(csv, model.Push{}))
+	applyAll(t, m, model.OK, &call.SetClusterVersion{Version: compat.V8}, setType(csv, model.Push{}), createPush(raw))
+	expect(csv)
+	applyAll(t, m, model.InvalidArgument, setType(csv, model.Push{Format: model.PushJSON}))
+	applyAll(t, m, model.OK, removeEndpoint(), updatePush(raw))
+	expect(csv)
+	for _, end := range []*call.UpdateSubscription{setType(model.NoName, model.Push{}),
+		updatePush(model.Push{Format: model.PushJSON}), updatePush(model.Push{URL: model.NoPush})} {
+		applyAll(t, m, model.OK, setType(csv, raw), end, updatePush(raw))
+		expect("")
+	}
+	for _, invalid := range []string{"json", "text/", "Content-Type: a/b", "a/b\r\nX: y", "a/b; c=é", "*/*"} {
+		if call.SubscriptionSettings.Validate(model.SubscriptionSettings{PushContentType: invalid}) == nil {
+			t.Errorf("%q is accepted", invalid)
+		}
+	}
+}

@@ -131,7 +131,11 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	var err *model.Error
 	set.Push, err = set.Push.Patch(asked.Push)
 	if r.KeepPushSettings && asked.Push.URL == model.NoPush {
-		set.Push = old.Settings.Push.WithoutEndpoint()
+		set.Push = old.Settings.PushWithoutEndpoint()
+	}
+	// The content type ends with its format. Only a request that names both is a mistake.
+	if asked.PushContentType == "" && !set.Push.Format.PostsPayload() {
+		set.PushContentType = ""
 	}
 	if endsGroupExpiry(old.Settings, asked) {
 		set.ExpireWhenUnusedIn = 0

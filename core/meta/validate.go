@@ -157,6 +157,8 @@ func validateTogether(s model.SubscriptionSettings) *model.Error {
 		return model.Invalid("key_ordered", "requires shared mode; ordered mode already preserves key order")
 	case s.Push.URL.IsSet() && s.Mode != model.ModeShared:
 		return model.Invalid("push", "requires shared mode; add key order to keep the order of each key")
+	case s.PushContentType != "" && !s.Push.Format.PostsPayload():
+		return model.Invalid("push.content_type", "requires the format raw or pubsub-metadata; the others are JSON")
 	case s.ShareGroup != "" && s.Mode != model.ModeShared:
 		return model.Invalid("share_group", "requires shared mode")
 	case s.DeclaredGroup != "" && s.Mode != model.ModeShared:

@@ -177,6 +177,9 @@ type SubscriptionSettings struct {
 	DeclaredGroup string
 	// MaxBacklogWait is how long a message may wait before that is an alarm. 0: the diagnosis's own times apply.
 	MaxBacklogWait time.Duration
+
+	// PushContentType describes the payloads that push posts as they are. It needs cluster version 8.
+	PushContentType string
 }
 
 // Toggle is a setting that is on or off. In a request, 0 leaves it as it is. Off is stored as 0.

@@ -13,7 +13,7 @@ const (
 	asciiDigits  = "0123456789"
 )
 
-// NoName removes a PubSubName or a DeclaredGroup in an update. It is valid as neither.
+// NoName removes a PubSubName, a DeclaredGroup or a PushContentType in an update. It is valid as none of them.
 const NoName = "\x00"
 
 // consistsOf reports whether a text starts with one of first, and has only those and others.

@@ -42,6 +42,9 @@ const (
 	PushPubSubMetadata PushFormat = 4 // the payload, with Google's metadata and the attributes as headers
 )
 
+// PostsPayload reports whether the body is the message's payload alone.
+func (f PushFormat) PostsPayload() bool { return f == PushRaw || f == PushPubSubMetadata }
+
 // PushURL is an endpoint. Its user, path and query may be credentials, so it prints without them.
 type PushURL string
 
@@ -163,11 +166,12 @@ func (p Push) Patch(update Push) (Push, *Error) {
 	return p, nil
 }
 
-// WithoutEndpoint returns what a pull subscription keeps for its next URL. That is
+// PushWithoutEndpoint returns what a pull subscription keeps for its next URL. That is
 // nothing unless there is a setting that the Pub/Sub API cannot express.
-func (p Push) WithoutEndpoint() Push {
+func (s *SubscriptionSettings) PushWithoutEndpoint() Push {
+	p := s.Push
 	hasOwnConcurrency := p.Concurrency != 0 && p.Concurrency != DefaultPushConcurrency
-	if p.Secret == "" && !hasOwnConcurrency && p.Format != PushJSON {
+	if p.Secret == "" && !hasOwnConcurrency && p.Format != PushJSON && s.PushContentType == "" {
 		return Push{}
 	}
 	return Push{Format: p.Format, Secret: p.Secret, Concurrency: p.Concurrency}

@@ -155,7 +155,10 @@ type PushConfig struct {
 	// two, separated by a space. The empty string removes it. No call returns it.
 	SigningSecret *string `protobuf:"bytes,3,opt,name=signing_secret,json=signingSecret,proto3,oneof" json:"signing_secret,omitempty"`
 	// The maximum number of requests in flight: 1 to 256 (default 16).
-	Concurrency   uint32 `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	Concurrency uint32 `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	// The Content-Type of a body that is the payload alone, such as application/json. The empty string
+	// selects the default, application/octet-stream. Needs cluster version 8.
+	ContentType   *string `protobuf:"bytes,5,opt,name=content_type,json=contentType,proto3,oneof" json:"content_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -216,6 +219,13 @@ func (x *PushConfig) GetConcurrency() uint32 {
 		return x.Concurrency
 	}
 	return 0
+}
+
+func (x *PushConfig) GetContentType() string {
+	if x != nil && x.ContentType != nil {
+		return *x.ContentType
+	}
+	return ""
 }
 
 // PushMessage is the body of a request in PUSH_FORMAT_JSON.
@@ -344,7 +354,9 @@ type PushSettings struct {
 	// signing secret. Empty without a secret, after a restore, and unless the caller may manage the subscription.
 	SigningSecretDigest []byte `protobuf:"bytes,6,opt,name=signing_secret_digest,json=signingSecretDigest,proto3" json:"signing_secret_digest,omitempty"`
 	// The settings come from a backup, so nothing is posted until the URL is set again.
-	Restored      *bool `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"`
+	Restored *bool `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"`
+	// Empty unless one was set.
+	ContentType   string `protobuf:"bytes,8,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -426,6 +438,13 @@ func (x *PushSettings) GetRestored() bool {
 		return *x.Restored
 	}
 	return false
+}
+
+func (x *PushSettings) GetContentType() string {
+	if x != nil {
+		return x.ContentType
+	}
+	return ""
 }
 
 // PushStatus describes the worker that posts a subscription's messages. A failover or a change
@@ -601,15 +620,17 @@ var File_tapedeck_v1_push_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_push_proto_rawDesc = "" +
 	"\n" +
-	"\x16tapedeck/v1/push.proto\x12\vtapedeck.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x01\n" +
+	"\x16tapedeck/v1/push.proto\x12\vtapedeck.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf6\x01\n" +
 	"\n" +
 	"PushConfig\x12\x15\n" +
 	"\x03url\x18\x01 \x01(\tH\x00R\x03url\x88\x01\x01\x12/\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x17.tapedeck.v1.PushFormatR\x06format\x12*\n" +
 	"\x0esigning_secret\x18\x03 \x01(\tH\x01R\rsigningSecret\x88\x01\x01\x12 \n" +
-	"\vconcurrency\x18\x04 \x01(\rR\vconcurrencyB\x06\n" +
+	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
+	"\fcontent_type\x18\x05 \x01(\tH\x02R\vcontentType\x88\x01\x01B\x06\n" +
 	"\x04_urlB\x11\n" +
-	"\x0f_signing_secret\"\xae\x03\n" +
+	"\x0f_signing_secretB\x0f\n" +
+	"\r_content_type\"\xae\x03\n" +
 	"\vPushMessage\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -626,7 +647,7 @@ const file_tapedeck_v1_push_proto_rawDesc = "" +
 	"event_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8b\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xae\x02\n" +
 	"\fPushSettings\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12/\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x17.tapedeck.v1.PushFormatR\x06format\x12\x16\n" +
@@ -634,7 +655,8 @@ const file_tapedeck_v1_push_proto_rawDesc = "" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x122\n" +
 	"\x15signing_secret_digest\x18\x06 \x01(\fR\x13signingSecretDigest\x12\x1f\n" +
-	"\brestored\x18\a \x01(\bH\x00R\brestored\x88\x01\x01B\v\n" +
+	"\brestored\x18\a \x01(\bH\x00R\brestored\x88\x01\x01\x12!\n" +
+	"\fcontent_type\x18\b \x01(\tR\vcontentTypeB\v\n" +
 	"\t_restored\"\x8e\x03\n" +
 	"\n" +
 	"PushStatus\x12,\n" +

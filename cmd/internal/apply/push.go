@@ -47,7 +47,7 @@ func (s *subscription) loadPush(at source, found *problems) {
 		s.Push.URL = model.PushURL(read("push-url-file", s.urlFile))
 		at.lines["push-url"] = at.lines["push-url-file"]
 	case s.Push.URL == "":
-		for _, field := range []string{"push-format", "push-secret-file", "push-concurrency"} {
+		for _, field := range []string{"push-format", "push-content-type", "push-secret-file", "push-concurrency"} {
 			if at.has(field) {
 				found.addf(at.of(field), "%s requires push-url", field)
 			}
@@ -98,6 +98,9 @@ func (s *subscription) pushConfig(withURL bool) *tapedeckv1.PushConfig {
 		Concurrency:   s.Push.Concurrency,
 		SigningSecret: new(string(s.Push.Secret)),
 	}
+	if s.PushContentType != "" {
+		config.ContentType = &s.PushContentType
+	}
 	if withURL {
 		config.Url = new(string(s.Push.URL))
 	}
@@ -109,12 +112,17 @@ func (s *subscription) pushUpdate(have *subscription) *tapedeckv1.PushConfig {
 	visible := s.Push
 	visible.Secret = ""
 	switch {
-	case visible == have.Push && s.secretDifference(have) == nil:
+	case visible == have.Push && s.PushContentType == have.PushContentType && s.secretDifference(have) == nil:
 		return nil
 	case s.Push.URL == "":
 		return &tapedeckv1.PushConfig{Url: new("")}
 	}
-	return s.pushConfig(s.setsPushURL(have))
+	config := s.pushConfig(s.setsPushURL(have))
+	// A cluster before version 8 refuses even an empty content type, so only a removal names that.
+	if have.PushContentType != "" {
+		config.ContentType = &s.PushContentType
+	}
+	return config
 }
 
 // setsPushURL reports whether an update of have names the URL. That makes the caller the push principal, so it is

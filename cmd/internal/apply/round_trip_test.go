@@ -112,6 +112,9 @@ func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
 				SigningSecret: new(oneOf(d.Rand, drawnSecrets...)),
 				Format:        tapedeckv1.PushFormat(d.IntN(5)), Concurrency: oneOf(d.Rand, 0, d.Uint32N(257)),
 			}
+			if req.GetPush().GetFormat() == tapedeckv1.PushFormat_PUSH_FORMAT_RAW {
+				req.Push.ContentType = new(oneOf(d.Rand, "", "application/json", "text/csv; charset=utf-8"))
+			}
 			base := "secrets/" + topic + "/" + name
 			d.files = append(d.files, base+".url", req.GetPush().GetUrl(), base+".secret", req.GetPush().GetSigningSecret())
 		}

@@ -127,6 +127,10 @@ var subscriptions = kind[subscription]{
 		{name: "push-format", api: "push.format", help: "Body of push requests (default: json).",
 			value:   bind(pushFormat, func(s *subscription) *model.PushFormat { return &s.Push.Format }),
 			effects: harmless[subscription]},
+		{name: "push-content-type", api: "push.content_type",
+			help:    "Content-Type of a raw body (default: application/octet-stream).",
+			value:   bind(plainText[string](), func(s *subscription) *string { return &s.PushContentType }),
+			effects: harmless[subscription]},
 		{name: "push-secret-file", api: "push.signing_secret", role: localFile,
 			help:    "File with a whsec_ secret to sign requests.",
 			value:   bind(plainText[string](), func(s *subscription) *string { return &s.secretFile }),
@@ -222,6 +226,7 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 		s.Push.URL = model.PushURL(push.GetUrl())
 		s.Push.Format = model.PushFormat(push.GetFormat())
 		s.Push.Concurrency = push.GetConcurrency()
+		s.PushContentType = push.GetContentType()
 		s.Push.Restored = push.GetRestored()
 		s.signed = push.GetSigned()
 		s.id = model.SubscriptionID(in.GetSubscriptionId())

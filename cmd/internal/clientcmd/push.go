@@ -17,6 +17,7 @@ import (
 type pushFlags struct {
 	PushURL         *string `name:"push-url" help:"POST messages to this URL (empty: stop)." placeholder:"URL" clears:""`
 	PushFormat      *string `help:"Body: json (default), raw, pubsub or pubsub-metadata." placeholder:"FORMAT"`
+	PushContentType *string `help:"Content-Type of a raw body (empty: binary)." placeholder:"TYPE" clears:""`
 	PushSecretFile  *string `help:"File with a whsec_ signing secret (empty: unsigned)." placeholder:"FILE" clears:""`
 	PushConcurrency *uint32 `help:"Maximum push requests in flight (default: 16)." placeholder:"N"`
 }
@@ -26,7 +27,7 @@ func (f pushFlags) config() (config *tapedeckv1.PushConfig, err error) {
 	if f == (pushFlags{}) {
 		return config, nil
 	}
-	config = &tapedeckv1.PushConfig{Url: f.PushURL}
+	config = &tapedeckv1.PushConfig{Url: f.PushURL, ContentType: f.PushContentType}
 	if f.PushConcurrency != nil {
 		if config.Concurrency = *f.PushConcurrency; config.GetConcurrency() == 0 {
 			return nil, errors.New("--push-concurrency must be at least 1")
@@ -131,7 +132,7 @@ func pushFacts(s *tapedeckv1.GetSubscriptionResponse) []any {
 		lastSuccess = moment(status.GetLastSuccessTime())
 	}
 	return []any{"push", fmt.Sprintf("%s (%s, %s)", pushURLText(p), pushFormatText(p), pushSignedText(p)),
-		"push principal", p.GetPrincipal(), "push state", state,
+		"push content type", p.GetContentType(), "push principal", p.GetPrincipal(), "push state", state,
 		"push requests", fmt.Sprintf("%d in flight, at most %d", status.GetInFlight(), p.GetConcurrency()),
 		"last success", lastSuccess, "last error", lastError, "push warning", strings.Join(status.GetWarnings(), "; ")}
 }
@@ -153,5 +154,6 @@ func pushSettings(p *tapedeckv1.PushSettings) []setting {
 		format = pushFormatText(p)
 	}
 	return []setting{{"push-url", cmp.Or(pushURLText(p), "none")}, {"push-format", format},
+		{"push-content-type", cmp.Or(p.GetContentType(), "none")},
 		{"push-secret-file", pushSignedText(p)}, {"push-concurrency", fmt.Sprint(p.GetConcurrency())}}
 }

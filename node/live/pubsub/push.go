@@ -68,7 +68,7 @@ func pushProto(p model.Push) *pubsubpb.PushConfig {
 		return &pubsubpb.PushConfig{}
 	}
 	config := &pubsubpb.PushConfig{PushEndpoint: string(p.URL), Attributes: map[string]string{pushVersion: "v1"}}
-	if p.Format == model.PushRaw || p.Format == model.PushPubSubMetadata {
+	if p.Format.PostsPayload() {
 		config.Wrapper = &pubsubpb.PushConfig_NoWrapper_{
 			NoWrapper: &pubsubpb.PushConfig_NoWrapper{WriteMetadata: p.Format == model.PushPubSubMetadata}}
 	}

@@ -1,6 +1,7 @@
 package pusher
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -48,13 +49,14 @@ type googleBody struct {
 // encode returns a request's body and sets the headers that belong to its format.
 func encode(sub *model.Subscription, m *push.Message, header http.Header) []byte {
 	var body any
+	payloadType := cmp.Or(sub.Settings.PushContentType, "application/octet-stream")
 	switch sub.Settings.Push.Format {
 	case model.PushPubSubMetadata:
-		header.Set("Content-Type", "application/octet-stream")
+		header.Set("Content-Type", payloadType)
 		setMetadata(newGoogleBody(sub, m), header)
 		return m.Payload
 	case model.PushRaw:
-		header.Set("Content-Type", "application/octet-stream")
+		header.Set("Content-Type", payloadType)
 		return m.Payload
 	case model.PushPubSub:
 		body = newGoogleBody(sub, m)

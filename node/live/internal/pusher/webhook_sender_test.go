@@ -217,3 +217,19 @@ func TestAttributesCannotSetReservedHeaders(t *testing.T) {
 		t.Errorf("headers %v", header)
 	}
 }
+
+func TestAPayloadHasTheSubscriptionsContentType(t *testing.T) {
+	for stated, want := range map[string]string{"": "application/octet-stream", "text/csv": "text/csv"} {
+		for _, format := range []model.PushFormat{model.PushRaw, model.PushPubSubMetadata} {
+			s := newSender(t, format, time.Minute, func(_ http.ResponseWriter, r *http.Request) {
+				if got := r.Header.Get("Content-Type"); got != want {
+					t.Errorf("format %d has the type %q, want %q", format, got, want)
+				}
+			})
+			s.cfg.Subscription.Settings.PushContentType = stated
+			if o := s.Send(t.Context(), message); o.Result != push.Accepted {
+				t.Errorf("got %+v", o)
+			}
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -297,6 +298,7 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 	if err == nil {
 		s.Push, err = toPush(req.GetPush())
 	}
+	s.PushContentType = req.GetPush().GetContentType()
 	return c, err
 }
 
@@ -373,6 +375,9 @@ func toUpdateSubscription(req *tapedeckv1.UpdateSubscriptionRequest) (*call.Upda
 	}
 	if req.GetExpireWhenUnusedIn() != nil && s.ExpireWhenUnusedIn == 0 {
 		s.ExpireWhenUnusedIn = model.NeverExpires
+	}
+	if push := req.GetPush(); push != nil && push.ContentType != nil {
+		s.PushContentType = cmp.Or(push.GetContentType(), model.NoName)
 	}
 	if err == nil {
 		s.Push, err = toPush(req.GetPush())

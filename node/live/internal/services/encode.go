@@ -343,7 +343,7 @@ func fromSubscription(s *model.Subscription) *tapedeckv1.Subscription {
 		ExpireWhenUnusedIn: span(v.ExpireWhenUnusedIn),
 		SubscriptionId:     uint64(s.ID), CreateTime: wall(s.Created),
 		Labels: s.Labels.Map(), Alias: s.Alias, MinRetentionTime: span(s.Retention), DeletedTopic: s.DetachedTopic,
-		Push: fromPush(s.ID, v.Push), CircuitBreaker: v.CircuitBreaker == model.On, StuckAfter: span(v.StuckAfter),
+		Push: fromPush(s), CircuitBreaker: v.CircuitBreaker == model.On, StuckAfter: span(v.StuckAfter),
 		ExactlyOnceDelivery: v.ExactlyOnce == model.On,
 		ShareGroup:          v.ShareGroup, CreatedByShareGroup: v.Automatic == model.On, DiscardsMessages: v.Discards(),
 		PubsubName: v.PubSubName, DeclaredShareGroup: v.DeclaredGroup, MaxBacklogWait: span(v.MaxBacklogWait),

@@ -32,7 +32,7 @@ func toPush(c *tapedeckv1.PushConfig) (model.Push, *model.Error) {
 	switch {
 	case p.URL == model.NoPush || p.Secret == model.NoSecret:
 		return p, model.Invalid("push", `has "-" as its URL or signing secret`)
-	case c.Url == nil && c.SigningSecret == nil && p == model.Push{}:
+	case c.Url == nil && c.SigningSecret == nil && c.ContentType == nil && p == model.Push{}:
 		return p, model.Invalid("push", "is empty; set url, which is the empty string to end push delivery")
 	}
 	if c.Url != nil {
@@ -44,13 +44,15 @@ func toPush(c *tapedeckv1.PushConfig) (model.Push, *model.Error) {
 	return p, nil
 }
 
-func fromPush(id model.SubscriptionID, p model.Push) *tapedeckv1.PushSettings {
+func fromPush(s *model.Subscription) *tapedeckv1.PushSettings {
+	p := s.Settings.Push
 	if p.URL == "" {
 		return nil
 	}
 	return &tapedeckv1.PushSettings{Url: string(p.URL), Format: tapedeckv1.PushFormat(p.Format),
 		Concurrency: p.Concurrency, Signed: p.Secret != "", Principal: p.Principal,
-		SigningSecretDigest: egress.SecretDigest(id, p.Secret), Restored: &p.Restored}
+		SigningSecretDigest: egress.SecretDigest(s.ID, p.Secret), Restored: &p.Restored,
+		ContentType: s.Settings.PushContentType}
 }
 
 // checkPush refuses a call that sets an endpoint which this node would not post to. A caller that

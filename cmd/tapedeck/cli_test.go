@@ -193,9 +193,11 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	(shell{t, "ftp://x"}).fails("topic list", "--server", "http://host:port")
 
 	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
-	s.fails("topic create orders", "replicas")
+	s.fails("topic create orders --replicas 3", "replicas")
 	s.fails("topic create or+ders --replicas 1", "a-z 0-9")
-	s.ok("", "topic create orders --replicas 1")
+	if out := s.ok("", "topic create orders"); !strings.Contains(out, "1 replica each") {
+		t.Errorf("a dev cluster of one node has created %s", out)
+	}
 	s.fails("fetch orders --offset 9", "there is no message to read; the log ends at offset 0")
 	s.fails("pub nothing", "tapedeck topic create")
 	s.fails("subscription create orders", "TOPIC/NAME")

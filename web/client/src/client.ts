@@ -15,15 +15,14 @@ import {
   type SeekResponse,
   type SkipMessageResponse,
 } from "./api.js";
+import { amount, delay, flag, integer, offset, options, position, settings, signal, timestamp } from "./check.js";
 import { Connection } from "./connection.js";
-import { integer, TapedeckError } from "./errors.js";
-import { checkFields } from "./fields.js";
-import { Message, toTimestamp } from "./message.js";
+import { TapedeckError } from "./errors.js";
+import { Message } from "./message.js";
 import {
-  checkPosition,
-  checkSignalOnly,
   clientOptions,
   producerOptions,
+  signalOf,
   type ClientOptions,
   type ProducerOptions,
   type SubscriberOptions,
@@ -72,7 +71,16 @@ export interface SkipOptions {
   signal?: AbortSignal;
 }
 
-const maxPauseMs = 30 * 86_400_000;
+const fetchOptions = settings<FetchOptions>("fetch", {
+  partition: integer,
+  offset,
+  maxMessages: amount(0),
+  maxBytes: amount(0),
+  waitMs: delay(60_000),
+  signal,
+});
+const pauseOptions = options<PauseOptions>("pause", { durationMs: amount(1, 30 * 86_400_000), signal });
+const skipOptions = options<SkipOptions>("skip", { discard: flag, through: offset, signal });
 
 /** A client of one cluster. It needs no closing, but its producers and subscribers do. */
 export class Client {
@@ -93,8 +101,7 @@ export class Client {
   readonly #scheduler: Scheduler;
 
   constructor(options: ClientOptions) {
-    checkFields(options, clientOptions);
-    this.#connection = new Connection(options);
+    this.#connection = new Connection(clientOptions(options));
     this.admin = this.#connection.admin;
     this.auth = createClient(AuthService, this.#connection.retrying);
     this.cluster = createClient(ClusterService, this.#connection.retrying);
@@ -108,9 +115,8 @@ export class Client {
   }
 
   /** Opens a batching, idempotent producer for an existing topic. */
-  producer(topic: string, options: ProducerOptions = {}): Promise<Producer> {
-    checkFields(options, producerOptions);
-    return Producer.open(this.#connection, topic, options);
+  async producer(topic: string, options: ProducerOptions = {}): Promise<Producer> {
+    return Producer.open(this.#connection, topic, producerOptions(options));
   }
 
   /** Returns a member of the subscription "topic/name". It joins when you iterate over it or call `run`. */
@@ -122,13 +128,13 @@ export class Client {
    * Stores up to 10,000 messages, all or none, until they are due, and returns their IDs.
    * Retries create no duplicates.
    */
-  schedule(
+  async schedule(
     topic: string,
     messages: ScheduledMessage | ScheduledMessage[],
     options: { signal?: AbortSignal } = {},
   ): Promise<string[]> {
-    checkSignalOnly("schedule", options);
-    return this.#scheduler.schedule(topic, Array.isArray(messages) ? messages : [messages], options.signal);
+    const signal = signalOf("schedule", options);
+    return this.#scheduler.schedule(topic, Array.isArray(messages) ? messages : [messages], signal);
   }
 
   /**
@@ -157,17 +163,14 @@ export class Client {
    * Like `resume` and `skip`, it needs the manage permission.
    */
   async pause(subscription: string, options: PauseOptions = {}): Promise<PauseSubscriptionResponse> {
-    checkFields(options, { owner: "pause", fields: ["durationMs", "signal"] });
-    const { durationMs, signal } = options;
-    const duration =
-      durationMs === undefined ? undefined : durationFromMs(integer("durationMs", durationMs, 1, maxPauseMs));
+    const { durationMs, signal } = pauseOptions(options);
+    const duration = durationMs === undefined ? undefined : durationFromMs(durationMs);
     return this.#delivery.pauseSubscription({ subscription, duration }, { signal });
   }
 
   /** Ends a pause. It succeeds if there is none. */
   async resume(subscription: string, options: { signal?: AbortSignal } = {}): Promise<ResumeSubscriptionResponse> {
-    checkFields(options, { owner: "resume", fields: ["signal"] });
-    return this.#delivery.resumeSubscription({ subscription }, { signal: options.signal });
+    return this.#delivery.resumeSubscription({ subscription }, { signal: signalOf("resume", options) });
   }
 
   /** Dead-letters unacknowledged messages, whatever their attempts. It can resolve before the letters are stored. */
@@ -176,17 +179,16 @@ export class Client {
     message: { partition: number; offset: bigint },
     options: SkipOptions = {},
   ): Promise<SkipMessageResponse> {
-    checkFields(options, { owner: "skip", fields: ["discard", "through", "signal"] });
-    checkPosition("message", message);
-    const { partition, offset } = message;
-    const { discard, through, signal } = options;
+    const { partition, offset } = position("message", message);
+    const { discard, through, signal } = skipOptions(options);
     const messages = through === undefined ? { offset } : { range: { firstOffset: offset, lastOffset: through } };
     return this.#delivery.skipMessage({ subscription, partition, discard, ...messages }, { signal });
   }
 
   /** Reads one partition without a subscription. */
-  async fetch(topic: string, { signal, waitMs = 0, ...request }: FetchOptions): Promise<FetchResult> {
-    const wait = durationFromMs(integer("waitMs", waitMs, 0, 60_000));
+  async fetch(topic: string, options: FetchOptions): Promise<FetchResult> {
+    const { signal, waitMs = 0, ...request } = fetchOptions(options);
+    const wait = durationFromMs(waitMs);
     const { messages, nextOffset, logStart, highWatermark } = await this.pubsub.fetch(
       { ...request, topic, wait },
       { signal },
@@ -209,9 +211,7 @@ export class Client {
     options: { signal?: AbortSignal } = {},
   ): Promise<bigint[]> {
     const byEventTime = typeof time === "object" && time !== null && "eventTime" in time;
-    const at = byEventTime
-      ? { eventTime: toTimestamp("eventTime", time.eventTime) }
-      : { time: toTimestamp("time", time) };
+    const at = byEventTime ? { eventTime: timestamp("eventTime", time.eventTime) } : { time: timestamp("time", time) };
     const { partitions } = await this.admin.getTopic({ topic, ...at }, options);
     return partitions.map(({ error, offsetAtTime }) => {
       if (error) throw TapedeckError.fromStatus(error);

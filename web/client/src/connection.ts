@@ -2,11 +2,13 @@ import { Code, ConnectError, createClient, type Interceptor, type Transport } fr
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, DeadLetterService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
-import { canceled, integer, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
+import { amount, maxInt32 } from "./check.js";
+import { canceled, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
 import { NodeHealth } from "./health.js";
+import { fetchOverHttp1 } from "./http1.js";
 import type { ClientOptions } from "./options.js";
 import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
-import { checkRequest } from "./request.js";
+import { copyRequest } from "./request.js";
 import { withOwnSignal } from "./signal.js";
 import { forStream, onDataKey, withProgress } from "./stream.js";
 
@@ -22,7 +24,7 @@ const numberedMethod = /^(OpenProducer|Publish|Schedule|Pull|Nack|LeaveSubscript
 const loopbackHost = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 // Error codes of Node.js that occur before a request is sent.
 const untrustedIssuer = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)|SELF_SIGNED_CERT|^CERT_SIGNATURE_FAILURE$/;
-const notConnected = /^(ECONNREFUSED|ENOTFOUND|CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|ERR_TLS_CERT_ALTNAME_INVALID)$/;
+const notConnected = /^(UND_ERR_CONNECT_TIMEOUT|CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|ERR_TLS_CERT_ALTNAME_INVALID)$/;
 
 export interface RetryOptions {
   signal?: AbortSignal;
@@ -69,6 +71,7 @@ export class Connection {
   /** The time limit of the first calls of a producer or subscriber. */
   readonly startTimeoutMs: number;
   readonly #options: ClientOptions;
+  readonly #fetch: typeof fetch;
   readonly #nodes: Node[];
   #current = 0;
   #clusterId: string | undefined;
@@ -95,7 +98,7 @@ export class Connection {
     unary: this.#unary((method) => idempotentMethod.test(method) || numberedMethod.test(method)),
     stream: (method, signal, limitMs, header, input, context) =>
       this.#attempt(header, { signal, timeoutMs: limitMs }, false, ({ url, health }, headers, timeoutMs) => {
-        const fetch = forStream(withProxyErrors(url, this.#options.fetch), () => {
+        const fetch = forStream(withProxyErrors(url, this.#fetch), () => {
           health.heard();
           context?.get(onDataKey)?.();
         });
@@ -106,8 +109,9 @@ export class Connection {
   /** Retries unary requests when that is safe. */
   readonly retrying: Transport = {
     ...this.#once,
-    unary: async (method, signal, timeoutMs, header, input, context) => {
-      checkRequest(method, input);
+    unary: async (method, signal, timeoutMs, header, request, context) => {
+      const input = copyRequest(method, request);
+      if (timeoutMs !== undefined && timeoutMs !== Infinity) amount(-maxInt32)("timeoutMs", timeoutMs);
       const idempotent = idempotentMethod.test(method.name);
       const waitMs = Number((input as { wait?: { seconds?: bigint } }).wait?.seconds ?? 0) * 1000;
       const send = this.#unary(() => idempotent);
@@ -130,22 +134,24 @@ export class Connection {
 
   constructor(options: ClientOptions) {
     this.#options = options;
+    this.#fetch = options.fetch ?? fetchOverHttp1;
     this.rack = options.rack;
     this.#clusterId = options.clusterId;
-    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 30_000);
-    this.attemptTimeoutMs = integer("attemptTimeoutMs", options.attemptTimeoutMs ?? 6000);
+    this.timeoutMs = options.timeoutMs ?? 30_000;
+    this.attemptTimeoutMs = options.attemptTimeoutMs ?? 6000;
     this.startTimeoutMs = options.waitForReady ? Infinity : this.timeoutMs;
-    this.#nodes = [options.servers].flat().map((url) => {
+    this.#nodes = [options.servers].flat().map((server) => {
+      const url = String(server);
       if (!/^https?:\/\/[^@]+$/.test(url) || !URL.canParse(url))
         throw invalid("servers", "use URLs such as http://127.0.0.1:7070, without credentials");
       const { protocol, hostname } = new URL(url);
       if (options.token && protocol === "http:" && !loopbackHost.test(hostname) && !options.allowPlaintextToken) {
         throw invalid("token", `${url} does not use TLS; use https, or set allowPlaintextToken`);
       }
-      const health = new NodeHealth(url, options.fetch, () => this.#nodes.map((node) => node.health));
+      const health = new NodeHealth(url, this.#fetch, () => this.#nodes.map((node) => node.health));
       const transport = this.#createTransport(
         url,
-        withProgress(withProxyErrors(url, options.fetch), () => health.heard()),
+        withProgress(withProxyErrors(url, this.#fetch), () => health.heard()),
       );
       return { url, transport, health, wrongCluster: false, failedAt: -Infinity };
     });
@@ -170,7 +176,7 @@ export class Connection {
       const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
       const began = performance.now();
       try {
-        return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs) }, outcomeUnknown);
+        return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs, maxInt32) }, outcomeUnknown);
       } catch (cause) {
         const error = TapedeckError.from(cause);
         outcomeUnknown ||= error.outcomeUnknown;
@@ -306,6 +312,21 @@ async function callTokenFunction(token: () => string | Promise<string>): Promise
   }
 }
 
+/** The cause of a failed `fetch` in Node.js. */
+interface NetworkError {
+  code?: string;
+  syscall?: string;
+  /** The error of each address of a host. */
+  errors?: NetworkError[];
+}
+
+/** A code such as EHOSTUNREACH also ends open connections, so only the system call proves that nothing was sent. */
+function failedToConnect({ code = "", syscall, errors }: NetworkError): boolean {
+  return (
+    errors?.every(failedToConnect) ?? (syscall === "connect" || syscall === "getaddrinfo" || notConnected.test(code))
+  );
+}
+
 function transportError(url: string, thrown: unknown): TapedeckError {
   if (thrown instanceof TapedeckError) return thrown;
   const { cause, rawMessage } = ConnectError.from(thrown);
@@ -313,11 +334,12 @@ function transportError(url: string, thrown: unknown): TapedeckError {
   if (rawMessage.startsWith("serialize binary: ")) return invalid("request", rawMessage);
   if (!(cause instanceof TypeError)) return TapedeckError.from(thrown);
   // fetch reports network errors as TypeError. Only Node.js reveals whether it had a connection.
-  const code = (cause.cause as { code?: string } | undefined)?.code ?? cause.message;
+  const failure = Object(cause.cause) as NetworkError;
+  const code = failure.code ?? cause.message;
   if (untrustedIssuer.test(code)) {
     const message = `the certificate of ${url} is not trusted (${code}); set NODE_EXTRA_CA_CERTS to the cluster's CA file`;
     return new TapedeckError(Code.Unavailable, message, { reason: "NOT_SENT", cause });
   }
-  const reason = notConnected.test(code) ? "NOT_SENT" : "";
+  const reason = failedToConnect(failure) ? "NOT_SENT" : "";
   return new TapedeckError(Code.Unavailable, `cannot reach ${url}: ${code}`, { reason, cause });
 }

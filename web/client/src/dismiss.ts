@@ -1,5 +1,5 @@
+import { options, position, signal } from "./check.js";
 import type { Connection } from "./connection.js";
-import { checkFields } from "./fields.js";
 import { selectLetters } from "./redrive.js";
 
 export interface DismissOptions {
@@ -8,14 +8,16 @@ export interface DismissOptions {
   signal?: AbortSignal;
 }
 
-export async function dismiss(connection: Connection, topic: string, options: DismissOptions = {}): Promise<number> {
-  checkFields(options, { owner: "dismissDeadLetters", fields: ["message", "signal"] });
+const dismissOptions = options<DismissOptions>("dismissDeadLetters", { message: position, signal });
+
+export async function dismiss(connection: Connection, topic: string, given?: DismissOptions): Promise<number> {
+  const selection = dismissOptions(given);
   let dismissed = 0;
-  for (const part of await selectLetters(connection, topic, options)) {
+  for (const part of await selectLetters(connection, topic, selection)) {
     for (let more = true; more;) {
       const response = await connection.retry(
         (call) => connection.deadLettersOnce.dismissDeadLetters({ ...part, topic }, call),
-        { signal: options.signal, idempotent: true },
+        { signal: selection.signal, idempotent: true },
       );
       dismissed += response.dismissed;
       more = response.remaining > 0n;

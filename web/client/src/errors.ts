@@ -107,10 +107,3 @@ export function notSent(signal: AbortSignal | undefined, message: string): Taped
   if (signal?.aborted) return canceled(signal, false);
   return new TapedeckError(Code.DeadlineExceeded, message, { reason: "NOT_SENT" });
 }
-
-/** Returns a numeric option after checking its range. The default maximum is that of setTimeout. */
-export function integer(field: string, value: number, min = 1, max = 2 ** 31 - 1): number {
-  if (!Number.isInteger(value) || value < min || value > max)
-    throw invalid(field, `${value} is not an integer from ${min} to ${max}`);
-  return value;
-}

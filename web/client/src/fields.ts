@@ -52,8 +52,6 @@ export interface Shape {
 }
 
 export function checkFields(value: object, shape: Shape): void {
-  // A method that is used as a listener gets an event or a signal's name in place of its options.
-  if (typeof value !== "object") return;
   const given = value as Record<string, unknown>;
   const unknown = Object.keys(given).filter(
     // Generated messages have $typeName and $unknown.

@@ -1,6 +1,7 @@
 // XXH64 with seed 0. The maintained npm packages use WebAssembly, which would force every page that
 // uses this client to relax its content security policy.
 
+import { integer } from "./check.js";
 import { toBytes } from "./message.js";
 
 const prime1 = 0x9e3779b185ebca87n;
@@ -41,5 +42,5 @@ export function keyHash(key: string | Uint8Array): bigint {
 
 /** Returns the partition of a non-empty key in a topic with the given number of partitions. */
 export function partitionFor(key: string | Uint8Array, partitions: number): number {
-  return Number(keyHash(key) % BigInt(partitions));
+  return Number(keyHash(key) % BigInt(integer("partitions", partitions, 1)));
 }

@@ -14,7 +14,7 @@ interface Watcher {
 /** Tells a frozen node, which takes requests and never responds, from one that is busy or holds a long poll. */
 export class NodeHealth {
   readonly #url: string;
-  readonly #fetch: typeof fetch | undefined;
+  readonly #fetch: typeof fetch;
   readonly #all: () => NodeHealth[];
   /** The oldest comes first. */
   readonly #watchers = new Set<Watcher>();
@@ -24,10 +24,10 @@ export class NodeHealth {
   #isFrozen = false;
 
   /** `all` returns the client's nodes, including this one. */
-  constructor(url: string, custom: typeof fetch | undefined, all: () => NodeHealth[]) {
+  constructor(url: string, next: typeof fetch, all: () => NodeHealth[]) {
     this.#all = all;
     this.#url = url;
-    this.#fetch = custom;
+    this.#fetch = next;
   }
 
   /** Notes that a response, or a part of one, has arrived. */
@@ -107,7 +107,8 @@ export class NodeHealth {
 
   async #askNode(signal: AbortSignal): Promise<void> {
     try {
-      const response = await (this.#fetch ?? fetch)(`${this.#url.replace(/\/$/, "")}/healthz`, { signal });
+      const next = this.#fetch; // a browser refuses to run its fetch as a method
+      const response = await next(`${this.#url.replace(/\/$/, "")}/healthz`, { signal });
       await response.arrayBuffer();
     } catch {
       // A browser may hide the response, and a node that is down fails its requests by itself.

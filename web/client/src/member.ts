@@ -11,7 +11,7 @@ import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { PullSequence } from "./continuation.js";
 import { Drain } from "./drain.js";
-import { canceled, integer, invalid, TapedeckError } from "./errors.js";
+import { canceled, invalid, TapedeckError } from "./errors.js";
 import { FlowControl } from "./flow.js";
 import { KeyFlowControl } from "./key-flow.js";
 import { Leases, positionKey, type Lease } from "./leases.js";
@@ -101,8 +101,8 @@ export class Member {
     if (options.static && !options.member) throw invalid("static", "requires a member name");
     this.#connection = connection;
     this.#options = options;
-    this.#maxMessages = integer("maxMessages", options.maxMessages ?? 1000, 1, maxOffsetsPerRequest);
-    this.#maxBytes = integer("maxBytes", options.maxBytes ?? 16 << 20);
+    this.#maxMessages = options.maxMessages ?? 1000;
+    this.#maxBytes = options.maxBytes ?? 16 << 20;
     this.identity = { subscription, member: options.member || randomName() };
     this.#callbacks = new PartitionCallbacks(options, this.changed, (error) => this.reportException(error));
   }

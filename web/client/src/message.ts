@@ -1,29 +1,35 @@
 import { create } from "@bufbuild/protobuf";
-import { timestampDate, timestampFromDate, type Timestamp } from "@bufbuild/protobuf/wkt";
+import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { MessageSchema, type FetchedMessage, type Message as WireMessage, type PulledMessage } from "./api.js";
+import { describe, flag, integer, kindOf, mustBe, record, timestamp } from "./check.js";
 import { invalid } from "./errors.js";
 import { checkFields } from "./fields.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** A message to publish. Strings are encoded as UTF-8, and `json` with `JSON.stringify`. */
+/** Strings are encoded as UTF-8. */
+type Bytes = string | ArrayBufferView | ArrayBufferLike;
+
+/** A message to publish. `json` is encoded with `JSON.stringify`, and refused if that would lose a part of it. */
 export type OutgoingMessage = {
   /** Messages with the same key go to the same partition, in order. */
-  key?: string | Uint8Array;
+  key?: Bytes;
   attributes?: Record<string, string>;
   eventTime?: Date;
   /** Overrides the partition that the key selects. */
   partition?: number;
   /** Deletes the key from a compacted topic. The message must have no payload. */
   tombstone?: boolean;
-} & ({ payload?: string | Uint8Array; json?: never } | { json: unknown; payload?: never });
+} & ({ payload?: Bytes; json?: never } | { json: unknown; payload?: never });
 
 const messageFields = ["key", "payload", "json", "attributes", "eventTime", "partition", "tombstone"];
+/** The copy of a received message also has these fields, which do not apply to a new one. */
+const messageShape = { owner: "a message", fields: [...messageFields, "offset", "appendTime", "attempt"] };
 
-/** A stored message. */
+/** A stored message. It owns its bytes, so you can change them or transfer them to a worker. */
 export class Message {
-  readonly partition: number;
+  readonly #partition: number;
   readonly offset: bigint;
   readonly key: Uint8Array;
   readonly payload: Uint8Array;
@@ -34,16 +40,22 @@ export class Message {
   readonly tombstone: boolean;
 
   constructor(wire: FetchedMessage | PulledMessage) {
-    this.partition = wire.partition;
+    this.#partition = wire.partition;
     this.offset = wire.offset;
-    this.key = wire.key;
-    this.payload = wire.payload;
-    this.attributes = wire.attributes;
+    // The decoded fields are views of the whole response, and a subscriber may pass the same ones again.
+    this.key = new Uint8Array(wire.key);
+    this.payload = new Uint8Array(wire.payload);
+    this.attributes = { ...wire.attributes };
     // Rounded down, so that a seek to a message's append time includes the message.
     const { seconds = 0n, nanos = 0 } = wire.appendTime ?? {};
     this.appendTime = new Date(Number(seconds) * 1000 + Math.floor(nanos / 1e6));
     this.eventTime = wire.eventTime && timestampDate(wire.eventTime);
     this.tombstone = wire.tombstone ?? false;
+  }
+
+  /** A copy such as `{ ...message }` lacks this field, so publishing the copy routes it by its key. */
+  get partition(): number {
+    return this.#partition;
   }
 
   /** Decodes the key as UTF-8. */
@@ -63,35 +75,63 @@ export class Message {
 }
 
 /** Returns a copy, so that callers can reuse their buffers. */
-export function toBytes(field: string, value: string | Uint8Array = ""): Uint8Array {
+export function toBytes(field: string, value: unknown): Uint8Array {
   if (typeof value === "string") return encoder.encode(value);
-  if (!ArrayBuffer.isView(value)) throw invalid(field, "must be a string or a Uint8Array");
-  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice();
+  const isView = ArrayBuffer.isView(value);
+  if (!isView && !kindOf(value).endsWith("ArrayBuffer")) throw mustBe(field, "a string or bytes", value);
+  const buffer = (isView ? value.buffer : value) as ArrayBuffer;
+  if (buffer.detached) throw invalid(field, "has been transferred");
+  return (isView ? new Uint8Array(buffer, value.byteOffset, value.byteLength) : new Uint8Array(buffer)).slice();
 }
 
-export function toTimestamp(field: string, date: Date): Timestamp {
-  if (!(date instanceof Date && Math.abs(date.getTime()) <= 2 ** 33 * 1000))
-    throw invalid(field, "must be a Date between the years 1698 and 2242");
-  return timestampFromDate(date);
+/** Refuses the values that `JSON.stringify` turns into `{}`, `null` or nothing. It omits undefined and methods. */
+function refuseLoss(name: string, value: unknown): unknown {
+  const isOmitted = value === undefined || typeof value === "function";
+  const isKept = /^(String|Boolean|Null|Object|Array)$/.test(kindOf(value)) || Number.isFinite(value);
+  if (isKept || (isOmitted && name)) return value;
+  throw new TypeError(`cannot hold ${describe(value)}${name && ` in "${name}"`}`);
+}
+
+function encodePayload(message: OutgoingMessage): Uint8Array {
+  const { json, payload, tombstone } = message;
+  const hasPayload = payload !== undefined && payload !== null;
+  if (hasPayload && json !== undefined) throw invalid("json", "cannot be combined with payload");
+  if (hasPayload) return toBytes("payload", payload);
+  if (json !== undefined) {
+    try {
+      return encoder.encode(JSON.stringify(json, refuseLoss));
+    } catch (cause) {
+      throw invalid("json", (cause as Error).message);
+    }
+  }
+  // Only a message that does not mention its content is meant to be empty.
+  const unset = (["json", "payload"] as const).find((name) => name in message);
+  if (unset && !tombstone) throw invalid(unset, `is ${describe(message[unset])}; omit it for an empty message`);
+  const names = Object.keys(message);
+  const isOpaque = names.length === 0 && message.constructor?.name !== "Object";
+  const hasOtherContent = !unset && names.some((name) => !messageFields.includes(name));
+  if (isOpaque || hasOtherContent)
+    throw invalid("payload", `is missing in { ${names.join(", ")} }; use { payload } or { json }`);
+  return new Uint8Array();
+}
+
+interface Encoded {
+  wire: WireMessage;
+  bytes: number;
+  /** The partition that the caller chose. */
+  requested: number | undefined;
 }
 
 /** Encodes a message and checks the broker's limits, because one invalid message would fail its whole batch. */
-export function encodeMessage(message: OutgoingMessage, maxBytes: number): { wire: WireMessage; bytes: number } {
-  if (typeof message !== "object" || ArrayBuffer.isView(message))
-    throw invalid("message", "must be an object such as { payload }");
-  if (message.json !== undefined && message.payload !== undefined)
-    throw invalid("json", "cannot be combined with payload");
-  if (message.json === undefined && message.payload === undefined) {
-    const unknown = Object.keys(message).find((name) => !messageFields.includes(name));
-    if (unknown) throw invalid("payload", `is missing, and "${unknown}" is not a field; use { payload } or { json }`);
-  }
-  checkFields(message, { owner: "a message", fields: messageFields });
-  // The copy of a Map or of Headers would be empty.
-  if (typeof message.attributes?.["entries"] === "function") throw invalid("attributes", "must be a plain object");
-  const key = toBytes("key", message.key);
-  const payload = toBytes("payload", message.json === undefined ? message.payload : JSON.stringify(message.json));
-  const attributes = { ...message.attributes };
-  if (message.tombstone) {
+export function encodeMessage(message: OutgoingMessage, maxBytes: number): Encoded {
+  // As in its copy, a received message's partition and methods are not fields of the new one.
+  if (message instanceof Message) message = { ...(message as object) };
+  record("message", message);
+  const payload = encodePayload(message);
+  checkFields(message, messageShape);
+  const key = toBytes("key", message.key ?? "");
+  const attributes = { ...record("attributes", message.attributes ?? {}) } as Record<string, string>;
+  if (flag("tombstone", message.tombstone ?? false)) {
     if (payload.length > 0) throw invalid("payload", "must be empty in a tombstone");
     // The broker would add this attribute, which counts toward the limits.
     const extras = attributes["tapedeck.kafka"];
@@ -111,6 +151,9 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): { wir
     bytes += nameBytes + valueBytes + 4;
   }
   if (bytes > maxBytes) throw invalid("message", `has ${bytes} bytes; this topic allows at most ${maxBytes}`);
-  const eventTime = message.eventTime && toTimestamp("eventTime", message.eventTime);
-  return { wire: create(MessageSchema, { key, payload, attributes, eventTime }), bytes };
+  const partition = message.partition ?? null;
+  const requested = partition === null ? undefined : integer("partition", partition);
+  const time = message.eventTime ?? null;
+  const eventTime = time === null ? undefined : timestamp("eventTime", time);
+  return { wire: create(MessageSchema, { key, payload, attributes, eventTime }), bytes, requested };
 }

@@ -1,14 +1,12 @@
-// The options that the client's methods take: each type, and the list of its fields for checks at run time.
-// The compiler keeps each list complete.
+// The options that the client's methods take: each type, and the checks of its fields at run time.
 
 import type { Interceptor } from "@connectrpc/connect";
-import { invalid, type TapedeckError } from "./errors.js";
-import { checkFields, type Shape } from "./fields.js";
+import { maxOffsetsPerRequest } from "./acks.js";
+import { amount, array, callback, delay, flag, kindOf, settings, signal, text, token } from "./check.js";
+import type { TapedeckError } from "./errors.js";
 
-/** Describes settings of the program itself. A mistake in them stores nothing, so it does not stop the program. */
-function settings<T>(owner: string, fields: Record<keyof T, true>): Shape {
-  return { owner, fields: Object.keys(fields), warnsOnly: true };
-}
+/** For a field that is checked where it is used. */
+const unchecked = (_: string, value: unknown): unknown => value;
 
 export interface ClientOptions {
   /** URLs of one or more nodes of a cluster. The client uses one at a time, and the next after a failure. */
@@ -32,21 +30,24 @@ export interface ClientOptions {
   waitForReady?: boolean;
   /** Connect interceptors. They see every attempt. */
   interceptors?: Interceptor[];
-  /** Replaces the global `fetch`, for example to present a client certificate. */
+  /**
+   * Replaces the global `fetch`, for example to present a client certificate. In Node.js, give it an undici `Agent`
+   * with `allowH2: false`: over HTTP/2, retries stay on a connection that has gone silent.
+   */
   fetch?: typeof fetch;
 }
 
 export const clientOptions = settings<ClientOptions>("Client", {
-  servers: true,
-  token: true,
-  allowPlaintextToken: true,
-  clusterId: true,
-  rack: true,
-  timeoutMs: true,
-  attemptTimeoutMs: true,
-  waitForReady: true,
-  interceptors: true,
-  fetch: true,
+  servers: unchecked,
+  token,
+  allowPlaintextToken: flag,
+  clusterId: text,
+  rack: text,
+  timeoutMs: amount(),
+  attemptTimeoutMs: amount(),
+  waitForReady: flag,
+  interceptors: (field, value) => array(field, value).map((item) => callback(field, item)),
+  fetch: callback,
 });
 
 export interface ProducerOptions {
@@ -69,14 +70,14 @@ export interface ProducerOptions {
 }
 
 export const producerOptions = settings<ProducerOptions>("producer", {
-  name: true,
-  lingerMs: true,
-  maxBatchMessages: true,
-  maxBatchBytes: true,
-  maxPendingMessages: true,
-  maxPendingBytes: true,
-  deliveryTimeoutMs: true,
-  signal: true,
+  name: text,
+  lingerMs: amount(0),
+  maxBatchMessages: amount(1, 4096),
+  maxBatchBytes: amount(1, 1 << 20),
+  maxPendingMessages: amount(),
+  maxPendingBytes: amount(),
+  deliveryTimeoutMs: amount(),
+  signal,
 });
 
 export interface PartitionCallbackOptions {
@@ -125,16 +126,16 @@ export interface SubscriberOptions extends MemberOptions {
 }
 
 export const subscriberOptions = settings<SubscriberOptions>("subscribe", {
-  member: true,
-  static: true,
-  maxMessages: true,
-  maxBytes: true,
-  maxExtensionMs: true,
-  onError: true,
-  onSkipped: true,
-  onPartitionsGained: true,
-  onPartitionsLost: true,
-  signal: true,
+  member: text,
+  static: flag,
+  maxMessages: amount(1, maxOffsetsPerRequest),
+  maxBytes: amount(),
+  maxExtensionMs: amount(),
+  onError: callback,
+  onSkipped: callback,
+  onPartitionsGained: callback,
+  onPartitionsLost: callback,
+  signal,
 });
 
 /** The next offset of a partition, or a time if the partition has been unavailable since the start. */
@@ -175,15 +176,15 @@ export interface TailOptions {
 }
 
 export const tailOptions = settings<TailOptions>("tail", {
-  from: true,
-  stopAtEnd: true,
-  filter: true,
-  maxMessages: true,
-  maxBytes: true,
-  onCaughtUp: true,
-  onSkipped: true,
-  onError: true,
-  signal: true,
+  from: unchecked,
+  stopAtEnd: flag,
+  filter: text,
+  maxMessages: amount(),
+  maxBytes: amount(),
+  onCaughtUp: callback,
+  onSkipped: callback,
+  onError: callback,
+  signal,
 });
 
 export interface BatchOptions {
@@ -201,19 +202,25 @@ export interface BatchOptions {
   concurrency?: number;
 }
 
-export const batchOptions = settings<BatchOptions>("runBatch", { batchSize: true, waitMs: true, concurrency: true });
+export const batchOptions = settings<BatchOptions>("runBatch", {
+  batchSize: amount(),
+  waitMs: amount(0),
+  concurrency: amount(),
+});
 
-export const runOptions = settings("run", { concurrency: true });
-export const nackOptions = settings("nack", { delayMs: true, error: true });
-export const closeOptions = settings("Subscriber.close", { timeoutMs: true });
+export const runOptions = settings<{ concurrency?: number }>("run", { concurrency: amount() });
+export const nackOptions = settings<{ delayMs?: number; error?: unknown }>("nack", {
+  delayMs: delay(3_600_000),
+  error: unchecked,
+});
+export const closeOptions = settings<{ timeoutMs?: number }>("Subscriber.close", { timeoutMs: delay() });
 
-/** Checks the options of a method that takes only a signal. */
-export function checkSignalOnly(owner: string, options: object): void {
-  checkFields(options, settings(owner, { signal: true }));
+/** Checks the options of a method that takes only a signal, and returns that. */
+export function signalOf(owner: string, options: { signal?: AbortSignal } | undefined): AbortSignal | undefined {
+  return settings<{ signal?: AbortSignal }>(owner, { signal })(options).signal;
 }
 
-/** Checks an argument that names one message. Without its offset, a call would act on other messages. */
-export function checkPosition(field: string, position: { partition: number; offset: bigint }): void {
-  checkFields(position, { owner: field, fields: ["partition", "offset"] });
-  if (position.offset === undefined) throw invalid(field, "must be { partition, offset }");
+/** As a listener, `close` or `flush` gets an event, a signal's name or an exit code in place of its options. */
+export function unlessEvent<T>(options: T): T | undefined {
+  return kindOf(options) === "Object" ? options : undefined;
 }

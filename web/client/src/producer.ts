@@ -1,12 +1,13 @@
 import { Code } from "@connectrpc/connect";
 import type { GetTopicResponse, Message as WireMessage, PublishResult } from "./api.js";
 import { Condition, within } from "./async.js";
+import { integer } from "./check.js";
 import type { Connection } from "./connection.js";
-import { canceled, integer, invalid, notSent, TapedeckError } from "./errors.js";
+import { canceled, invalid, notSent, TapedeckError } from "./errors.js";
 import { partitionFor } from "./hash.js";
 import { Identities, type Identity } from "./identity.js";
 import { encodeMessage, type OutgoingMessage } from "./message.js";
-import { checkSignalOnly, type ProducerOptions } from "./options.js";
+import { signalOf, unlessEvent, type ProducerOptions } from "./options.js";
 import { onAbort } from "./signal.js";
 
 /** The position of a message that a quorum has fsynced. */
@@ -102,13 +103,13 @@ export class Producer {
     this.#keylessPartition = Math.floor(Math.random() * topic.partitions.length);
     this.#identities = new Identities(connection, options.name, options.signal);
     this.#options = {
-      lingerMs: integer("lingerMs", options.lingerMs ?? 2, 0),
-      maxBatchMessages: integer("maxBatchMessages", options.maxBatchMessages ?? 4096, 1, 4096),
-      maxBatchBytes: integer("maxBatchBytes", options.maxBatchBytes ?? 512 << 10, 1, 1 << 20),
-      maxPendingMessages: integer("maxPendingMessages", options.maxPendingMessages ?? 100_000),
-      maxPendingBytes: integer("maxPendingBytes", options.maxPendingBytes ?? 64 << 20),
-      deliveryTimeoutMs: integer("deliveryTimeoutMs", options.deliveryTimeoutMs ?? 120_000),
-      signal: options.signal,
+      lingerMs: 2,
+      maxBatchMessages: 4096,
+      maxBatchBytes: 512 << 10,
+      maxPendingMessages: 100_000,
+      maxPendingBytes: 64 << 20,
+      deliveryTimeoutMs: 120_000,
+      ...options,
     };
   }
 
@@ -124,8 +125,7 @@ export class Producer {
       );
     }
     if (performance.now() >= this.#refreshAt) void this.#refreshTopic();
-    const { wire, bytes } = encodeMessage(message, this.#maxMessageBytes());
-    const requested = message.partition;
+    const { wire, bytes, requested } = encodeMessage(message, this.#maxMessageBytes());
     const partition = this.#route(wire.key, requested);
     const number = ++this.#accepted;
     const deadline = performance.now() + this.#options.deliveryTimeoutMs;
@@ -148,8 +148,7 @@ export class Producer {
    * `publish`, not here. If the signal aborts first, it rejects and the messages stay pending.
    */
   async flush(options: { signal?: AbortSignal } = {}): Promise<void> {
-    checkSignalOnly("Producer.flush", options);
-    const { signal } = options;
+    const signal = signalOf("Producer.flush", unlessEvent(options));
     const flush = { last: this.#accepted, remaining: this.#pendingMessages };
     this.#flushes.add(flush);
     this.#lingering.notify();
@@ -160,8 +159,7 @@ export class Producer {
 
   /** Refuses new messages and flushes the pending ones. If the signal aborts first, they and `close` reject. */
   async close(options: { signal?: AbortSignal } = {}): Promise<void> {
-    checkSignalOnly("Producer.close", options);
-    const { signal } = options;
+    const signal = signalOf("Producer.close", unlessEvent(options));
     this.#closed = true;
     try {
       await this.flush({ signal });

@@ -8,9 +8,9 @@ export const recoveryHeader = "Tapedeck-Recovery";
  * Returns a fetch that throws the error responses of a proxy. Connect would derive a code from their
  * HTTP status, and a 404 would then say that the node lacks the procedure.
  */
-export function withProxyErrors(url: string, custom: typeof fetch | undefined): typeof fetch {
+export function withProxyErrors(url: string, next: typeof fetch): typeof fetch {
   return async (input, init) => {
-    const response = await (custom ?? fetch)(input, init);
+    const response = await next(input, init);
     if (response.status === 200 || response.headers.has(clusterIdHeader)) return response;
     // A node that has no cluster yet does not send that header.
     const body = await response.text();

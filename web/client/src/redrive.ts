@@ -1,8 +1,7 @@
 import type { CallOptions } from "@connectrpc/connect";
 import type { RedriveResponse } from "./api.js";
+import { callback, flag, options, position, signal, text } from "./check.js";
 import type { Connection } from "./connection.js";
-import { checkFields } from "./fields.js";
-import { checkPosition } from "./options.js";
 
 export interface RedriveOptions {
   /** Delivers each message only to the subscription in which it failed. */
@@ -23,6 +22,16 @@ export interface RedriveOptions {
   signal?: AbortSignal;
 }
 
+const redriveOptions = options<RedriveOptions>("redrive", {
+  onlyFailed: flag,
+  to: text,
+  message: position,
+  keepSkipped: flag,
+  dryRun: flag,
+  onProgress: callback,
+  signal,
+});
+
 /** The counts miss the messages of a request whose response was lost. */
 export interface RedriveResult {
   redriven: number;
@@ -35,28 +44,17 @@ export async function selectLetters(
   topic: string,
   { message, signal }: Pick<RedriveOptions, "message" | "signal">,
 ): Promise<{ partition: number; offset?: bigint; endOffset?: bigint }[]> {
-  if (message) {
-    checkPosition("message", message);
-    return [{ partition: message.partition, offset: message.offset }];
-  }
+  if (message) return [message];
   const { partitions } = await connection.admin.getTopic({ topic }, { signal });
   return partitions
     .filter((p) => p.error || p.highWatermark > p.logStart)
     .map((p) => ({ partition: p.partition, endOffset: p.highWatermark }));
 }
 
-export async function redrive(
-  connection: Connection,
-  topic: string,
-  options: RedriveOptions = {},
-): Promise<RedriveResult> {
-  checkFields(options, {
-    owner: "redrive",
-    fields: ["onlyFailed", "to", "message", "keepSkipped", "dryRun", "onProgress", "signal"],
-  });
-  const { onlyFailed, to, message, keepSkipped, dryRun, onProgress, signal } = options;
+export async function redrive(connection: Connection, topic: string, given?: RedriveOptions): Promise<RedriveResult> {
+  const { onlyFailed, to, message, keepSkipped, dryRun, onProgress, signal } = redriveOptions(given);
   const result = { redriven: 0, skipped: 0 };
-  for (const part of await selectLetters(connection, topic, options)) {
+  for (const part of await selectLetters(connection, topic, { message, signal })) {
     const request = { ...part, topic, toTopic: to, onlyFailedSubscription: onlyFailed, keepSkipped, startOffset: 0n };
     const step = async (call: CallOptions) => {
       if (!dryRun) return connection.redriveOnce.redrive(request, call);

@@ -1,4 +1,16 @@
-import { ScalarType, type DescField, type DescMessage, type DescMethod, type DescOneof } from "@bufbuild/protobuf";
+import {
+  create,
+  fromBinary,
+  ScalarType,
+  toBinary,
+  type MessageInitShape,
+  type MessageShape,
+  type DescField,
+  type DescMessage,
+  type DescMethodUnary,
+  type DescOneof,
+} from "@bufbuild/protobuf";
+import { array, flag, kindOf, mustBe, record, text } from "./check.js";
 import { invalid } from "./errors.js";
 import { checkFields, type Shape } from "./fields.js";
 
@@ -9,9 +21,20 @@ const forms: Record<string, string> = {
 const readOnlyMethod = /^(Get.*|List.*|WhoAmI|Fetch)$/;
 const shapes = new WeakMap<DescMessage, Shape>();
 
-/** Finds what JavaScript callers can pass and the encoding would drop: unknown fields, and values of another type. */
-export function checkRequest(method: DescMethod, request: object): void {
-  checkMessage(method.input, request, readOnlyMethod.test(method.name));
+/**
+ * Finds what JavaScript callers can pass and the encoding would drop: unknown fields, and values of another type.
+ * It returns a copy, because each attempt encodes the request again, and the caller may reuse its objects by then.
+ */
+export function copyRequest<I extends DescMessage>(
+  { input, name }: DescMethodUnary<I>,
+  request: MessageInitShape<I>,
+): MessageShape<I> {
+  checkMessage(input, record("request", request), readOnlyMethod.test(name));
+  try {
+    return fromBinary(input, toBinary(input, create(input, request)));
+  } catch (cause) {
+    throw invalid("request", (cause as Error).message);
+  }
 }
 
 function shapeOf(schema: DescMessage): Shape {
@@ -33,9 +56,11 @@ function checkMessage(schema: DescMessage, message: object, isReadOnly: boolean)
     if (value === undefined || value === null) continue;
     if (member.kind === "oneof") {
       checkOneof(member, value, isReadOnly);
-    } else if (member.fieldKind === "list" && Array.isArray(value)) {
-      for (const item of value) checkValue(member, item, isReadOnly);
-    } else if (member.fieldKind !== "map") {
+    } else if (member.fieldKind === "list") {
+      for (const item of array(member.localName, value)) checkValue(member, item, isReadOnly);
+    } else if (member.fieldKind === "map") {
+      for (const item of Object.values(record(member.localName, value))) checkValue(member, item, isReadOnly);
+    } else {
       checkValue(member, value, isReadOnly);
     }
   }
@@ -54,8 +79,10 @@ function checkOneof(oneof: DescOneof, choice: { case?: unknown; value?: unknown 
 
 function checkValue(field: DescField, value: unknown, isReadOnly: boolean): void {
   const { localName, message: schema } = field;
-  // The encoding would take "false" for true.
-  if (field.scalar === ScalarType.BOOL && value === "false") throw invalid(localName, "must be a boolean");
+  if (field.scalar === ScalarType.BOOL) flag(localName, value);
+  if (field.scalar === ScalarType.STRING) text(localName, value);
+  if (field.scalar === ScalarType.BYTES && kindOf(value) !== "Uint8Array")
+    throw mustBe(localName, "a Uint8Array", value);
   if (field.enum && typeof value === "string" && Number.isNaN(Number(value)))
     throw invalid(localName, `must be a value of the enum ${field.enum.name}, not a string`);
   if (!schema || value === undefined || value === null) return;
@@ -63,7 +90,6 @@ function checkValue(field: DescField, value: unknown, isReadOnly: boolean): void
   // A duration such as { minutes: 5 } would count as 0.
   const hasOtherUnits =
     form && !("seconds" in Object(value) || "nanos" in Object(value)) && Object.keys(value).length > 0;
-  if (typeof value !== "object" || value instanceof Date || hasOtherUnits)
-    throw invalid(localName, `must be ${form ?? "an object"}`);
-  checkMessage(schema, value, isReadOnly);
+  if (form && (kindOf(value) !== "Object" || hasOtherUnits)) throw invalid(localName, `must be ${form}`);
+  checkMessage(schema, record(localName, value), isReadOnly);
 }

@@ -1,8 +1,9 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
+import { delay, record, timestamp } from "./check.js";
 import type { Connection } from "./connection.js";
-import { integer, invalid, TapedeckError } from "./errors.js";
-import { encodeMessage, toTimestamp, type OutgoingMessage } from "./message.js";
+import { invalid, TapedeckError } from "./errors.js";
+import { encodeMessage, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
 
 /** When a message is due, at most 366 days ahead. A time in the past means now. */
@@ -22,15 +23,17 @@ interface PooledProducer {
   next: Map<string, bigint>;
 }
 
-function encode({ at, delayMs, ...message }: ScheduledMessage) {
+function encode(scheduled: ScheduledMessage) {
+  const { at, delayMs, ...message } = record("message", scheduled);
   if ((at === undefined) === (delayMs === undefined)) throw invalid("at", "set either at or delayMs");
+  const { wire, requested } = encodeMessage(message, maxMessageBytes);
   return {
-    message: encodeMessage(message, maxMessageBytes).wire,
-    partition: message.partition === undefined ? undefined : integer("partition", message.partition, 0),
+    message: wire,
+    partition: requested,
     due:
       at === undefined
-        ? { case: "delay" as const, value: durationFromMs(integer("delayMs", delayMs, 0, 366 * 86_400_000)) }
-        : { case: "dueTime" as const, value: toTimestamp("at", at) },
+        ? { case: "delay" as const, value: durationFromMs(delay(366 * 86_400_000)("delayMs", delayMs)) }
+        : { case: "dueTime" as const, value: timestamp("at", at) },
   };
 }
 

@@ -1,9 +1,9 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { SeekRequestSchema, SeekResponse } from "./api.js";
+import { array, integer, kindOf, options, position, signal, text, timestamp } from "./check.js";
 import type { Connection } from "./connection.js";
 import { invalid } from "./errors.js";
 import { checkFields } from "./fields.js";
-import { toTimestamp } from "./message.js";
 
 /**
  * A position to move cursors to. A Date selects the first message appended at or after that time. `eventTime`
@@ -23,28 +23,37 @@ export interface SeekOptions {
   signal?: AbortSignal;
 }
 
+const seekOptions = options<SeekOptions>("seek", {
+  partitions: (field, value) => {
+    const partitions = array(field, value).map((item) => integer(field, item));
+    // The broker would take an empty selection for all partitions.
+    if (partitions.length === 0) throw invalid(field, "must be omitted or not empty");
+    return partitions;
+  },
+  signal,
+});
+
 export async function seek(
   connection: Connection,
   subscription: string,
   target: SeekTarget,
-  options: SeekOptions = {},
+  given?: SeekOptions,
 ): Promise<SeekResponse> {
-  checkFields(options, { owner: "seek", fields: ["partitions", "signal"] });
-  const { partitions, signal } = options;
+  const { partitions, signal } = seekOptions(given);
   const request = { subscription, partitions, target: encodeTarget(target) };
   return connection.retry((call) => connection.pubsubOnce.seek(request, call), { signal, idempotent: false });
 }
 
 function encodeTarget(target: SeekTarget): MessageInitShape<typeof SeekRequestSchema>["target"] {
   if (target === "earliest" || target === "latest") return { case: target, value: {} };
-  if (target instanceof Date) return { case: "time", value: toTimestamp("target", target) };
-  if (typeof target !== "object")
-    throw invalid("target", 'use "earliest", "latest", a Date, { eventTime }, { snapshot } or { offsets }');
+  if (kindOf(target) === "Date") return { case: "time", value: timestamp("target", target) };
+  if (kindOf(target) !== "Object")
+    throw invalid("target", 'must be "earliest", "latest", a Date, { eventTime }, { snapshot } or { offsets }');
   if ("partitions" in target || "partition" in target)
     throw invalid("target", "cannot select partitions; pass { partitions } as the next argument");
   checkFields(target, { owner: "seek's target", fields: ["eventTime", "snapshot", "offsets"] });
-  if ("offsets" in target && Array.isArray(target.offsets))
-    for (const entry of target.offsets) checkFields(entry, { owner: "offsets", fields: ["partition", "offset"] });
-  if ("eventTime" in target) return { case: "eventTime", value: toTimestamp("eventTime", target.eventTime) };
-  return "snapshot" in target ? { case: "snapshot", value: target.snapshot } : { case: "offsets", value: target };
+  if ("eventTime" in target) return { case: "eventTime", value: timestamp("eventTime", target.eventTime) };
+  if ("snapshot" in target) return { case: "snapshot", value: text("snapshot", target.snapshot) };
+  const offsets = array("offsets", (target as { offsets?: unknown }).offsets).map((item) => position("offsets", item));
+  return { case: "offsets", value: { offsets } };
 }

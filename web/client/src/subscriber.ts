@@ -3,20 +3,21 @@ import type { SeekResponse } from "./api.js";
 import { sleep } from "./async.js";
 import { Batching } from "./batching.js";
 import { Calls, type Call } from "./calls.js";
+import { amount, callback } from "./check.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
-import { integer, TapedeckError } from "./errors.js";
-import { checkFields } from "./fields.js";
+import { TapedeckError } from "./errors.js";
 import type { Lease } from "./leases.js";
 import { Member } from "./member.js";
 import { Message } from "./message.js";
 import {
   batchOptions,
-  checkSignalOnly,
   closeOptions,
   nackOptions,
   runOptions,
+  signalOf,
   subscriberOptions,
+  unlessEvent,
   type BatchOptions,
   type SubscriberOptions,
 } from "./options.js";
@@ -60,9 +61,9 @@ export class Delivery extends Message {
    * again. After a timeout or an abort, the ack may still take effect, and the call can be repeated.
    */
   ackAndWait(options: { signal?: AbortSignal } = {}): Promise<void> {
-    checkSignalOnly("ackAndWait", options);
+    const signal = signalOf("ackAndWait", unlessEvent(options));
     this.ack();
-    return this.#calls.waitForAck(this.#call, options.signal);
+    return this.#calls.waitForAck(this.#call, signal);
   }
 
   /**
@@ -71,9 +72,7 @@ export class Delivery extends Message {
    * If this was the last attempt, the dead letter carries up to 1,024 bytes of the error's message.
    */
   nack(options: { delayMs?: number; error?: unknown } = {}): void {
-    checkFields(options, nackOptions);
-    const { delayMs, error } = options;
-    if (delayMs !== undefined) integer("delayMs", delayMs, 0, 3_600_000);
+    const { delayMs, error } = nackOptions(options);
     this.#calls.nack(this.#call, { delayMs, error: errorText(error), reject: false });
   }
 
@@ -127,13 +126,12 @@ export class Subscriber implements AsyncIterable<Delivery> {
   /** The error of a `for await` body that has exceeded `maxExtensionMs`. */
   #overdue: TapedeckError | undefined;
 
-  constructor(connection: Connection, subscription: string, options: SubscriberOptions) {
-    checkFields(options, subscriberOptions);
+  constructor(connection: Connection, subscription: string, given: SubscriberOptions) {
+    const options = subscriberOptions(given);
     this.#connection = connection;
     this.#options = options;
     this.#member = new Member(connection, subscription, options);
-    const { maxExtensionMs } = options;
-    const limitMs = maxExtensionMs === undefined ? Infinity : integer("maxExtensionMs", maxExtensionMs);
+    const limitMs = options.maxExtensionMs ?? Infinity;
     this.#calls = new Calls(this.#member, limitMs, (call, error) => this.#abandon(call, error));
   }
 
@@ -175,12 +173,13 @@ export class Subscriber implements AsyncIterable<Delivery> {
 
   /**
    * Calls the handler for each message until the subscriber is closed. A message is acked if the handler
-   * returns and nacked if it throws. Messages that the subscription keeps in order never run concurrently.
+   * returns and nacked if it throws. A promise or an array of promises is awaited. Messages that the subscription
+   * keeps in order never run concurrently.
    */
   async run(handler: (message: Delivery) => unknown, options: { concurrency?: number } = {}): Promise<void> {
-    checkFields(options, runOptions);
-    const { concurrency = 1 } = options;
-    await this.#dispatch({ concurrency: integer("concurrency", concurrency) }, () => {
+    callback("handler", handler);
+    const { concurrency = 1 } = runOptions(options);
+    await this.#dispatch({ concurrency }, () => {
       const call = this.#startCall();
       if (!call) return Infinity;
       const task: Task = { calls: [call], lanes: [call.lease.group], measured: this.#member.beginCall([call.lease]) };
@@ -204,13 +203,10 @@ export class Subscriber implements AsyncIterable<Delivery> {
     handler: (messages: Delivery[], signal: AbortSignal) => unknown,
     options: BatchOptions,
   ): Promise<void> {
-    checkFields(options, batchOptions);
-    const { batchSize, waitMs = 0, concurrency = 1 } = options;
-    const batching = new Batching(this.#member, {
-      batchSize: integer("batchSize", batchSize),
-      waitMs: integer("waitMs", waitMs, 0),
-      concurrency: integer("concurrency", concurrency),
-    });
+    callback("handler", handler);
+    const { batchSize, waitMs = 0, concurrency = 1 } = batchOptions(options);
+    amount()("batchSize", batchSize); // it has no default
+    const batching = new Batching(this.#member, { batchSize, waitMs, concurrency });
     await this.#dispatch({ concurrency, batchSize }, () => {
       const delayMs = batching.delayMs(this.#busy);
       if (delayMs > 0) return delayMs;
@@ -273,14 +269,12 @@ export class Subscriber implements AsyncIterable<Delivery> {
    * their messages use no attempt.
    */
   close(options: { timeoutMs?: number } = {}): Promise<void> {
-    checkFields(options, closeOptions);
-    const { timeoutMs } = options;
+    const { timeoutMs } = closeOptions(unlessEvent(options));
     if (timeoutMs !== undefined) return this.#closeWithin(timeoutMs);
     return (this.#closing ??= this.#close(false));
   }
 
   async #closeWithin(timeoutMs: number): Promise<void> {
-    integer("timeoutMs", timeoutMs, 0);
     this.#closing ??= this.#close(true);
     const ended = new AbortController();
     const closed = this.#closing.finally(() => ended.abort());
@@ -306,7 +300,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   #start(handlers: Handlers): void {
-    if (this.#isStarted) return;
+    if (this.#isStarted)
+      throw new TapedeckError(Code.FailedPrecondition, "a subscriber is consumed once; subscribe again");
     this.#isStarted = true;
     this.#member.start(handlers);
     void this.#calls.watch(this.#stopped.signal);
@@ -353,7 +348,9 @@ export class Subscriber implements AsyncIterable<Delivery> {
     this.#running.set(calls[0]!, task);
     for (const lane of task.lanes) this.#busy.set(lane, task);
     try {
-      await callHandler();
+      const result = await callHandler();
+      // `messages.map(async ...)` returns before its work is done. After a failure, the rest must still end first.
+      if (Array.isArray(result)) await Promise.allSettled(result).then(() => Promise.all(result));
       this.#member.noteOutcome(unsettled(calls), false);
       this.#calls.settleBatch(calls, "ack");
     } catch (error) {

@@ -3,10 +3,10 @@ import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { Code, createContextValues } from "@connectrpc/connect";
 import type { TailEnd, TailRequestSchema, TailResponse } from "./api.js";
 import { backoffMs, sleep } from "./async.js";
+import { integer, kindOf, position, timestamp } from "./check.js";
 import type { Connection } from "./connection.js";
-import { integer, invalid, TapedeckError } from "./errors.js";
-import { checkFields } from "./fields.js";
-import { Message, toTimestamp } from "./message.js";
+import { invalid, TapedeckError } from "./errors.js";
+import { Message } from "./message.js";
 import { tailOptions, type TailCursor, type TailOptions, type TailPosition } from "./options.js";
 import { onAbort } from "./signal.js";
 import { onDataKey } from "./stream.js";
@@ -36,11 +36,9 @@ export class Tail implements AsyncIterable<Message> {
     this.#options = options;
   }
 
-  static async open(connection: Connection, topic: string, options: TailOptions): Promise<Tail> {
-    checkFields(options, tailOptions);
-    const { from = "latest", signal, maxMessages, maxBytes } = options;
-    if (maxMessages !== undefined) integer("maxMessages", maxMessages);
-    if (maxBytes !== undefined) integer("maxBytes", maxBytes);
+  static async open(connection: Connection, topic: string, given: TailOptions): Promise<Tail> {
+    const options = tailOptions(given);
+    const { from = "latest", signal } = options;
     const tail = new Tail(connection, topic, options);
     const start = encodeStart(from);
     const begin = async ({ timeoutMs }: { timeoutMs: number }): Promise<void> => {
@@ -207,11 +205,13 @@ function explain(error: TapedeckError): TapedeckError {
 
 function encodeStart(from: NonNullable<TailOptions["from"]>): Request["start"] {
   if (from === "earliest" || from === "latest") return { case: from, value: {} };
-  if (from instanceof Date) return { case: "time", value: toTimestamp("from", from) };
-  const { topicId, clusterId, positions: given, last } = (from ?? {}) as Partial<TailCursor>;
-  if (last !== undefined) integer("last", last, 0);
+  if (kindOf(from) === "Date") return { case: "time", value: timestamp("from", from) };
+  const { topicId, clusterId, positions: given, last: count } = from as Partial<TailCursor>;
+  const last = count === undefined ? undefined : integer("last", count);
   if (last !== undefined && given === undefined) return { case: "last", value: last };
   if (!Array.isArray(given)) throw invalid("from", 'use "earliest", "latest", a Date, { last } or { positions }');
-  const positions = given.map((p) => ("time" in p ? { partition: p.partition, time: toTimestamp("from", p.time) } : p));
+  const positions = given.map((p) =>
+    "time" in p ? { partition: p.partition, time: timestamp("from", p.time) } : position("from", p),
+  );
   return { case: "cursor", value: { topicId, clusterId, positions, last } };
 }

@@ -1,3 +1,4 @@
+import { monotonicNow } from "./clock.js";
 import { onAbort } from "./signal.js";
 
 /** Lets tasks wait for a change of shared state. Waiters must check their condition again in a loop. */
@@ -59,5 +60,5 @@ export function backoffMs(failures: number, retryAfterMs = 0): number {
 
 /** Reports whether an attempt used nearly all of its timeout. The broker gives up shortly before the client does. */
 export function ranOutOfTime(began: number, timeoutMs: number): boolean {
-  return performance.now() - began >= timeoutMs * 0.9;
+  return monotonicNow() - began >= timeoutMs * 0.9;
 }

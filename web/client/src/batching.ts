@@ -1,4 +1,5 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { monotonicNow } from "./clock.js";
 import type { Lease } from "./leases.js";
 import type { Member } from "./member.js";
 import type { BatchOptions } from "./options.js";
@@ -32,14 +33,14 @@ export class Batching {
       if (count >= this.#options.batchSize) return 0;
       due = Math.min(due, this.#dueAt(first!));
     }
-    return due - performance.now();
+    return due - monotonicNow();
   }
 
   /** Takes the messages of the next batch, sorted by partition and offset. */
   take(busy: ReadonlyMap<string, unknown>): Lease[] {
     const maxLanes = this.#maxLanes(busy);
     const lanes = new Set<string>();
-    const isOrdered = this.#member.leases.ordering === "partition";
+    const isOrdered = this.#member.leases.isOrdered;
     let hasRetry = false;
     const batch: Lease[] = [];
     const isWanted = (lease: Lease) => {
@@ -84,7 +85,7 @@ export class Batching {
     if (due === undefined) {
       const { appendTime } = lease.message;
       const ageMs = appendTime ? Math.max(0, Date.now() - timestampMs(appendTime)) : 0; // the broker can be ahead
-      due = performance.now() + this.#options.waitMs - ageMs;
+      due = monotonicNow() + this.#options.waitMs - ageMs;
       this.#due.set(lease, due);
     }
     return due;

@@ -1,4 +1,5 @@
 import type { Condition } from "./async.js";
+import { monotonicNow } from "./clock.js";
 import type { PartitionCallbackOptions } from "./options.js";
 
 /** Calls a user's function and passes its exception or rejection to `onFailure`. The result never rejects. */
@@ -56,9 +57,9 @@ export class PartitionCallbacks {
   async close(timeoutMs: number): Promise<void> {
     for (const partition of [...this.#gained, ...this.#reported]) this.note(partition, false);
     this.#isClosed = true;
-    const deadline = performance.now() + timeoutMs;
-    while (this.#lost.size + this.#inCallback.size > 0 && performance.now() < deadline) {
-      await this.#changed.wait(undefined, deadline - performance.now());
+    const deadline = monotonicNow() + timeoutMs;
+    while (this.#lost.size + this.#inCallback.size > 0 && monotonicNow() < deadline) {
+      await this.#changed.wait(undefined, deadline - monotonicNow());
     }
   }
 

@@ -225,7 +225,7 @@ export class Calls {
     const text = `the handler has exceeded maxExtensionMs (${this.#maxExtensionMs})`;
     const error = new TapedeckError(Code.DeadlineExceeded, text, { outcomeUnknown: false });
     const batch = call.batch ?? [call];
-    this.settleBatch(batch, { delayMs: undefined, error: text, reject: false });
+    this.settleBatch(batch, { error: text });
     for (const other of batch) this.#settledEarly.delete(other);
     call.abort(error);
     this.#onOverdue(call, error);

@@ -3,7 +3,8 @@ import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, DeadLetterService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
 import { amount, maxInt32 } from "./check.js";
-import { canceled, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
+import { monotonicNow } from "./clock.js";
+import { canceled, invalid, isFixedLimit, notSent, TapedeckError, withOutcome } from "./errors.js";
 import { NodeHealth } from "./health.js";
 import { fetchOverHttp1 } from "./http1.js";
 import type { ClientOptions } from "./options.js";
@@ -80,16 +81,14 @@ export class Connection {
 
   /** Returns a unary transport that sends each request once. It leaves a frozen node if the caller can repeat it. */
   #unary(canRepeat: (method: string) => boolean): Transport["unary"] {
-    return (method, callerSignal, limitMs, header, input, context) => {
-      const send = async (node: Node, headers: Headers, { signal, timeoutMs }: Attempt) =>
-        node.transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
-          throw transportError(node.url, cause);
-        });
+    return (method, signal, limitMs, header, input, context) => {
       const isWatched = this.#nodes.length > 1 && canRepeat(method.name);
-      return this.#attempt(header, { signal: callerSignal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) => {
-        const request = (signal?: AbortSignal) => send(node, headers, { signal, timeoutMs });
-        return isWatched ? node.health.watch(callerSignal, request) : withOwnSignal(callerSignal, request);
-      });
+      return this.#attempt(header, { signal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) =>
+        withOwnSignal(signal, (own) => {
+          const response = node.transport.unary(method, own.signal, timeoutMs, headers, input, context);
+          return isWatched ? node.health.watch(own, response) : response;
+        }),
+      );
     };
   }
 
@@ -168,13 +167,13 @@ export class Connection {
     attempt: (call: { signal?: AbortSignal; timeoutMs: number }, outcomeUnknown: boolean) => Promise<T>,
     { signal, waitMs = 0, timeoutMs = this.timeoutMs + waitMs, idempotent = true, outlastsLimits }: RetryOptions = {},
   ): Promise<T> {
-    const deadline = performance.now() + timeoutMs;
+    const deadline = monotonicNow() + timeoutMs;
     let attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
     let outcomeUnknown = false;
     let reported: TapedeckError | undefined;
     for (let failures = 1; !signal?.aborted; failures++) {
-      const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
-      const began = performance.now();
+      const remainingMs = Math.max(1, Math.ceil(deadline - monotonicNow()));
+      const began = monotonicNow();
       try {
         return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs, maxInt32) }, outcomeUnknown);
       } catch (cause) {
@@ -188,13 +187,7 @@ export class Connection {
         const delayMs = backoffMs(failures, error.retryAfterMs);
         const endsAtLimit = isFixedLimit(error) && !outlastsLimits && timeoutMs !== Infinity;
         const mayRetry = error.retryable && !endsAtLimit && (idempotent || !outcomeUnknown);
-        if (!mayRetry || performance.now() + delayMs >= deadline) {
-          throw new TapedeckError(reported.code, reported.message, {
-            ...reported,
-            cause: reported.cause,
-            outcomeUnknown,
-          });
-        }
+        if (!mayRetry || monotonicNow() + delayMs >= deadline) throw withOutcome(reported, outcomeUnknown);
         await sleep(delayMs, signal);
       }
     }
@@ -204,7 +197,7 @@ export class Connection {
   /** Switches to the server with the given host:port, unless it is not configured or has failed recently. */
   prefer(address: string): void {
     const index = this.#nodes.findIndex(
-      ({ url, failedAt }) => url.split("/")[2] === address && performance.now() - failedAt > 30_000,
+      ({ url, failedAt }) => url.split("/")[2] === address && monotonicNow() - failedAt > 30_000,
     );
     if (index >= 0) this.#current = index;
   }
@@ -216,7 +209,7 @@ export class Connection {
 
   /** Notes that a server has failed. Concurrent failures on one server advance the index only once. */
   leave(index: number): void {
-    this.#nodes[index]!.failedAt = performance.now();
+    this.#nodes[index]!.failedAt = monotonicNow();
     if (this.#current !== index) return;
     // Errors of the other nodes during a failover must not lead back to the frozen one.
     for (let step = 1; step <= this.#nodes.length; step++) {
@@ -250,20 +243,20 @@ export class Connection {
     canResend: boolean,
     send: (node: Node, headers: Headers, timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    const deadline = timeoutMs && timeoutMs > 0 ? performance.now() + timeoutMs : undefined;
-    const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - performance.now()));
+    const deadline = timeoutMs && timeoutMs > 0 ? monotonicNow() + timeoutMs : undefined;
+    const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - monotonicNow()));
     let token = await this.#token({ signal, timeoutMs: remainingMs() });
     for (let isReplacement = false; ; isReplacement = true) {
       const headers = new Headers(header);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       if (this.#clusterId) headers.set(clusterIdHeader, this.#clusterId);
       if (this.#recovery > 0n) headers.set(recoveryHeader, this.#recovery.toString());
-      const began = performance.now();
+      const began = monotonicNow();
       try {
         return await this.#sendToNode(signal, (node) => send(node, headers, remainingMs()));
       } catch (error) {
         const isRejected = TapedeckError.from(error).code === Code.Unauthenticated;
-        const wasNeverValid = isReplacement && performance.now() - began < quickRejectionMs;
+        const wasNeverValid = isReplacement && monotonicNow() - began < quickRejectionMs;
         if (!isRejected || !canResend || wasNeverValid) throw error;
         const rejected = token;
         token = await this.#token({ signal, timeoutMs: remainingMs() });
@@ -336,10 +329,10 @@ function transportError(url: string, thrown: unknown): TapedeckError {
   // fetch reports network errors as TypeError. Only Node.js reveals whether it had a connection.
   const failure = Object(cause.cause) as NetworkError;
   const code = failure.code ?? cause.message;
-  if (untrustedIssuer.test(code)) {
-    const message = `the certificate of ${url} is not trusted (${code}); set NODE_EXTRA_CA_CERTS to the cluster's CA file`;
-    return new TapedeckError(Code.Unavailable, message, { reason: "NOT_SENT", cause });
-  }
-  const reason = failedToConnect(failure) ? "NOT_SENT" : "";
-  return new TapedeckError(Code.Unavailable, `cannot reach ${url}: ${code}`, { reason, cause });
+  const isUntrusted = untrustedIssuer.test(code);
+  const message = isUntrusted
+    ? `the certificate of ${url} is not trusted (${code}); set NODE_EXTRA_CA_CERTS to the cluster's CA file`
+    : `cannot reach ${url}: ${code}`;
+  const reason = isUntrusted || failedToConnect(failure) ? "NOT_SENT" : "";
+  return new TapedeckError(Code.Unavailable, message, { reason, cause });
 }

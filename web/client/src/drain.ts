@@ -11,7 +11,7 @@ export class Drain {
 
   constructor(leases: Leases, busyPartitions: () => number[]) {
     this.#leases = leases;
-    this.#busyPartitions = () => (leases.ordering === "partition" ? busyPartitions() : []);
+    this.#busyPartitions = () => (leases.isOrdered ? busyPartitions() : []);
   }
 
   /** Reports whether a heartbeat would pass on more than the last one did. */
@@ -24,7 +24,7 @@ export class Drain {
     const leases = this.#leases;
     const busyPartitions = this.#busyPartitions();
     this.#reported = { busy: busyPartitions.length, pullResponses };
-    const unstarted = leases.ordering === "partition" ? [] : leases.all().filter((lease) => leases.isQueued(lease));
+    const unstarted = leases.isOrdered ? [] : leases.all().filter((lease) => leases.isQueued(lease));
     return { busyPartitions, unstarted };
   }
 }

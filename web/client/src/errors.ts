@@ -93,6 +93,11 @@ export function isFixedLimit({ code, reason, retryAfterMs }: TapedeckError): boo
   return code === Code.ResourceExhausted && !reason && retryAfterMs === 0;
 }
 
+/** Restates the error of one request for the whole call, whose outcome can differ. */
+export function withOutcome(error: TapedeckError, outcomeUnknown: boolean, cause = error.cause): TapedeckError {
+  return new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown });
+}
+
 export function invalid(field: string, problem: string): TapedeckError {
   const separator = /^(is|has|must|cannot|needs|requires) /.test(problem) ? " " : ": ";
   return new TapedeckError(Code.InvalidArgument, field + separator + problem, { field });

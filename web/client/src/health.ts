@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { sleep } from "./async.js";
+import { monotonicNow } from "./clock.js";
 import { TapedeckError } from "./errors.js";
-import { onAbort } from "./signal.js";
 
 /** How long nothing may come from a node that owes a response, and how long it then has to answer a health check. */
 const quietMs = 2000;
@@ -32,7 +32,7 @@ export class NodeHealth {
 
   /** Notes that a response, or a part of one, has arrived. */
   heard(): void {
-    this.#heardAt = performance.now();
+    this.#heardAt = monotonicNow();
     this.#isFrozen = false;
     this.#check?.abort();
   }
@@ -45,7 +45,7 @@ export class NodeHealth {
 
   /** Calls back if the node is found to be frozen. The result cancels that. */
   onFrozen(onFrozen: Watcher["onFrozen"]): () => void {
-    const watcher = { since: performance.now(), onFrozen };
+    const watcher = { since: monotonicNow(), onFrozen };
     this.#watchers.add(watcher);
     this.#timer ??= setTimeout(this.#checkIfQuiet, quietMs);
     return () => {
@@ -58,29 +58,25 @@ export class NodeHealth {
     };
   }
 
-  /** Runs a request, and gives it up if the node is found to be frozen. */
-  async watch<T>(signal: AbortSignal | undefined, request: (signal?: AbortSignal) => Promise<T>): Promise<T> {
-    if (signal?.aborted) return request(signal);
-    const own = new AbortController();
+  /** Waits for a request, and aborts it through its controller if the node is found to be frozen. */
+  async watch<T>(own: AbortController, request: Promise<T>): Promise<T> {
     let frozen: TapedeckError | undefined;
-    const stopFollowing = onAbort(signal, () => own.abort(signal?.reason));
     const stopWatching = this.onFrozen((error) => {
       frozen = error;
       own.abort();
     });
     try {
-      return await request(own.signal);
+      return await request;
     } catch (error) {
       throw frozen ?? error;
     } finally {
-      stopFollowing();
       stopWatching();
     }
   }
 
   readonly #checkIfQuiet = (): void => {
     const [oldest] = this.#watchers;
-    const remainingMs = Math.max(oldest!.since, this.#heardAt) + quietMs - performance.now();
+    const remainingMs = Math.max(oldest!.since, this.#heardAt) + quietMs - monotonicNow();
     this.#timer = setTimeout(this.#checkIfQuiet, remainingMs > 0 ? remainingMs : quietMs / 4);
     if (remainingMs <= 0) void this.#runCheck();
   };
@@ -88,7 +84,7 @@ export class NodeHealth {
   async #runCheck(): Promise<void> {
     if (this.#check) return;
     const check = (this.#check = new AbortController());
-    const began = performance.now();
+    const began = monotonicNow();
     const others = this.#all().filter((node) => node !== this);
     void this.#askNode(check.signal);
     await waitInSteps(quietMs / 2, check.signal);

@@ -42,6 +42,12 @@ interface Partition extends Position {
 
 export const positionKey = ({ message }: Lease) => `${message.partition}@${message.offset}`;
 
+export function messageBytes({ key, payload, attributes }: PulledMessage): number {
+  let bytes = key.length + payload.length;
+  for (const name in attributes) bytes += name.length + attributes[name]!.length;
+  return bytes;
+}
+
 /** Tracks the messages that a member has received and has not yet acked or nacked. It does no I/O. */
 export class Leases {
   ordering: Ordering = "partition";
@@ -57,6 +63,11 @@ export class Leases {
     return this.#queues.size > 0;
   }
 
+  /** Reports whether the subscription is in ordered mode, where members own partitions. */
+  get isOrdered(): boolean {
+    return this.ordering === "partition";
+  }
+
   all(): Lease[] {
     return [...this.#partitions.values()].flatMap(({ held }) => [...held.values()]);
   }
@@ -67,8 +78,7 @@ export class Leases {
 
   parse({ messages, generation }: PullResponse, pulled?: Pulled, receivedAt = 0): Lease[] {
     return messages.map((message) => {
-      let bytes = message.key.length + message.payload.length;
-      for (const [name, value] of Object.entries(message.attributes)) bytes += name.length + value.length;
+      const bytes = messageBytes(message);
       const pull = this.ordering === "key" && message.key.length > 0 ? pulled : undefined;
       return { message, generation, group: this.#group(message), bytes, receivedAt, batchLimit: "none", pull };
     });
@@ -87,7 +97,7 @@ export class Leases {
     const { message, generation } = lease;
     const partition = this.#partition(message.partition);
     if (generation < partition.fence) return false;
-    if (this.ordering === "partition") {
+    if (this.isOrdered) {
       if (message.offset < partition.received) return false;
       partition.received = message.offset + 1n;
     } else {
@@ -168,14 +178,14 @@ export class Leases {
     if (generation <= partition.fence) return;
     partition.fence = generation;
     // All messages of an ordered partition have one fence, whatever their generations.
-    this.#releaseIf(partition, (lease) => this.ordering === "partition" || lease.generation < generation);
+    this.#releaseIf(partition, (lease) => this.isOrdered || lease.generation < generation);
     partition.received = 0n;
   }
 
   /** Forgets all leases. */
   clear(): void {
     for (const [number, { held }] of this.#partitions) {
-      if (this.ordering === "partition") this.releasePartition(number);
+      if (this.isOrdered) this.releasePartition(number);
       else for (const lease of held.values()) this.release(lease);
     }
   }
@@ -185,7 +195,7 @@ export class Leases {
   }
 
   #group({ partition, offset, key }: PulledMessage): string {
-    if (this.ordering === "partition") return `${partition}`;
+    if (this.isOrdered) return `${partition}`;
     // The broker distinguishes keys by the upper half of their hash.
     return this.ordering === "key" && key.length > 0 ? `${partition}#${keyHash(key) >> 32n}` : `${partition}@${offset}`;
   }

@@ -7,7 +7,7 @@ import { AckQueue, maxOffsetsPerRequest } from "./acks.js";
 import { Mode, type Assignment, type GetSubscriptionResponse, type PullResponse } from "./api.js";
 import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
 import { callSafely, PartitionCallbacks } from "./callbacks.js";
-import { now } from "./clock.js";
+import { monotonicNow, now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { PullSequence } from "./continuation.js";
 import { Drain } from "./drain.js";
@@ -23,9 +23,9 @@ import { clientHeaders } from "./release.js";
 import { returnIntervalMs, WaitingMessages, type HandlerCall, type Handlers } from "./waiting.js";
 
 export interface NackOptions {
-  delayMs: number | undefined;
+  delayMs?: number;
   error: string;
-  reject: boolean;
+  reject?: boolean;
 }
 
 interface Nack extends NackOptions {
@@ -146,10 +146,7 @@ export class Member {
     if (!this.leases.hasQueued || this.ownership.isPaused) return undefined;
     if (now() >= this.ownership.validUntil) {
       // Another member may have these messages by now, so they wait for the coordinator's word.
-      if (!this.#isHeartbeatInFlight && !this.ownership.needsHeartbeat) {
-        this.ownership.needsHeartbeat = true;
-        this.changed.notify();
-      }
+      this.#askForHeartbeat();
       return undefined;
     }
     const lease = this.leases.take(
@@ -206,7 +203,7 @@ export class Member {
       if (this.leases.ordering === "key") this.#nackedDuringPull.set(lease.group, lease);
     }
     for (const lease of overdue) {
-      this.#nacks.push({ delayMs: undefined, error: "", reject: false, lease, released: [lease], unstarted: true });
+      this.#nacks.push({ error: "", lease, released: [lease], unstarted: true });
     }
     if (overdue.length > 0) this.changed.notify();
   }
@@ -217,11 +214,14 @@ export class Member {
     if (!lease.pull) return false;
     const hasTime = now() + ownership.validForMs / 2 < ownership.unconfirmedEnd(lease);
     if (hasTime && !ownership.isInDoubt(lease)) return false;
-    if (!this.#isHeartbeatInFlight && !ownership.needsHeartbeat) {
-      ownership.needsHeartbeat = true;
-      this.changed.notify();
-    }
+    this.#askForHeartbeat();
     return true;
+  }
+
+  #askForHeartbeat(): void {
+    if (this.#isHeartbeatInFlight || this.ownership.needsHeartbeat) return;
+    this.ownership.needsHeartbeat = true;
+    this.changed.notify();
   }
 
   /** Queues an ack, and reports whether the message was still held. */
@@ -276,16 +276,16 @@ export class Member {
   }
 
   async #waitWhile(isPending: () => boolean, signal: AbortSignal | undefined): Promise<void> {
-    const deadline = performance.now() + this.#connection.timeoutMs;
+    const deadline = monotonicNow() + this.#connection.timeoutMs;
     while (isPending()) {
       if (signal?.aborted) throw canceled(signal, true);
-      if (this.#stopAll.signal.aborted || performance.now() >= deadline) {
+      if (this.#stopAll.signal.aborted || monotonicNow() >= deadline) {
         throw (
           this.fatal ??
           new TapedeckError(Code.DeadlineExceeded, "acks were not confirmed in time; their messages may be redelivered")
         );
       }
-      await this.changed.wait(signal, deadline - performance.now());
+      await this.changed.wait(signal, deadline - monotonicNow());
     }
   }
 
@@ -295,7 +295,7 @@ export class Member {
    */
   async leave(dropCalls: () => void): Promise<void> {
     this.#stopPulls.abort();
-    if (this.#pullSentAt !== undefined) await sleep(this.#pullSentAt + pullArrivalMs - performance.now());
+    if (this.#pullSentAt !== undefined) await sleep(this.#pullSentAt + pullArrivalMs - monotonicNow());
     dropCalls();
     this.leases.clear();
     const callbacksDone = this.#callbacks.close(callbackPatienceMs);
@@ -404,7 +404,7 @@ export class Member {
       wanted = Math.max(room.messages, isRepetition ? wanted : 1);
       const pullSequence = this.#pulls.begin();
       this.#nackedDuringPull.clear();
-      const sentAt = (this.#pullSentAt = performance.now());
+      const sentAt = (this.#pullSentAt = monotonicNow());
       firstSentAt ??= now();
       const maxMessages = Math.min(wanted, this.#maxMessages - this.leases.count);
       const maxBytes = Math.min(size.limit, this.#maxBytes - this.leases.bytes);
@@ -420,12 +420,12 @@ export class Member {
         const error = TapedeckError.from(cause);
         const wasTooLarge = ranOutOfTime(sentAt, timeoutMs) && size.timedOut(error.reason);
         // Only an ordered member can give up a response without using an attempt of its messages.
-        this.#pulls.restart ||= wasTooLarge && this.leases.ordering === "partition";
+        this.#pulls.restart ||= wasTooLarge && this.leases.isOrdered;
         this.#pullFailed(error);
         await sleep(backoffMs(++unproductive, error.retryAfterMs), signal);
         continue;
       }
-      size.received(responseBytes(response), performance.now() - sentAt, timeoutMs);
+      size.received(responseBytes(response), monotonicNow() - sentAt, timeoutMs);
       if (response.nearerAddress) this.#connection.prefer(response.nearerAddress);
       const before = this.leases.count;
       if (this.#receive(response, firstSentAt)) {
@@ -437,7 +437,7 @@ export class Member {
       this.changed.notify();
       // After a restart, small pulls can take many responses to pass the messages that are held already.
       const hasAdvanced = response.messages.length > 0 && firstSentAt === undefined && !this.#pulls.restart;
-      const hasWaited = performance.now() - sentAt > pullWaitMs / 2;
+      const hasWaited = monotonicNow() - sentAt > pullWaitMs / 2;
       if (hasReceived || hasAdvanced || hasWaited) unproductive = 0;
       else await sleep(Math.min(250, backoffMs(++unproductive)), signal);
     }
@@ -473,7 +473,7 @@ export class Member {
       void callSafely(this.#options.onSkipped, { partition, from, to }, (error) => this.reportException(error));
     }
     if (this.#predatesNack(leases)) return false;
-    const accepted = this.leases.ordering === "partition" ? this.#pulls.accepted(response) : undefined;
+    const accepted = this.leases.isOrdered ? this.#pulls.accepted(response) : undefined;
     this.#flow?.noteSizes(leases);
     this.#waiting.noteArrival(leases, this.#maxAttempts);
     for (const lease of leases) {
@@ -504,7 +504,7 @@ export class Member {
     let failures = 0;
     let sentAt = -Infinity;
     while (!signal.aborted) {
-      const remainingMs = sentAt + ackIntervalMs - performance.now();
+      const remainingMs = sentAt + ackIntervalMs - monotonicNow();
       if (remainingMs > 0 && failures === 0 && this.#mayGatherAcks()) {
         await this.changed.wait(signal, remainingMs);
         continue;
@@ -514,7 +514,7 @@ export class Member {
         await this.changed.wait(signal);
         continue;
       }
-      sentAt = performance.now();
+      sentAt = monotonicNow();
       const { generation } = batch[0]!;
       const queued = this.#acks.pending.length;
       const errors = await this.#sendAcks(batch, generation, signal);
@@ -542,9 +542,9 @@ export class Member {
       if (throttled && !stalled) continue;
       // A new ack does not wait. It may be the one that makes room, and its lease could expire meanwhile.
       const hasNewAck = () => throttled && this.#acks.pending.length > queued;
-      const retryAt = performance.now() + backoffMs(failures, transient[0]!.retryAfterMs);
-      while (!signal.aborted && performance.now() < retryAt && !hasNewAck()) {
-        await this.changed.wait(signal, retryAt - performance.now());
+      const retryAt = monotonicNow() + backoffMs(failures, transient[0]!.retryAfterMs);
+      while (!signal.aborted && monotonicNow() < retryAt && !hasNewAck()) {
+        await this.changed.wait(signal, retryAt - monotonicNow());
       }
     }
   }
@@ -611,7 +611,7 @@ export class Member {
         unstarted,
       };
       // In shared mode, a lost nack would leave its messages waiting for their ack deadline, beside idle members.
-      const isOrdered = this.leases.ordering === "partition";
+      const isOrdered = this.leases.isOrdered;
       try {
         await this.#connection.retry((call) => this.#connection.pubsubOnce.nack(request, call), {
           signal,
@@ -621,7 +621,7 @@ export class Member {
       } catch (cause) {
         const error = TapedeckError.from(cause);
         if (reject && error.code === Code.FailedPrecondition && !error.reason) {
-          for (const nack of batch) nack.reject = false;
+          for (const nack of batch) nack.reject = undefined;
           this.#reportError(error);
           continue;
         }
@@ -674,8 +674,7 @@ export class Member {
     const isOutdated = () => this.#pullResponses !== pullResponses;
     if (error?.reason === "FENCED" && leases.length > 0 && !isOutdated()) {
       // All named partitions have moved, or their messages come again.
-      if (this.leases.ordering === "partition")
-        for (const { message } of leases) this.#pulls.dropHeld(message.partition);
+      if (this.leases.isOrdered) for (const { message } of leases) this.#pulls.dropHeld(message.partition);
       // FENCED can refer to the leases or to the session. A request without offsets tells them apart.
       error = await this.#renew([], false, signal);
     }
@@ -693,7 +692,7 @@ export class Member {
   #leasesToRenew(): Lease[] {
     const held = this.leases.all();
     // In ordered mode, renewing a partition's last message renews all before it.
-    if (this.leases.ordering === "partition") return [...new Map(held.map((lease) => [lease.group, lease])).values()];
+    if (this.leases.isOrdered) return [...new Map(held.map((lease) => [lease.group, lease])).values()];
     // If the lease of a handled message ended before its ack, the held ones of its key would come back with it.
     const acking = this.leases.ordering === "key" ? this.#acks.pending : [];
     const nacking = this.#nacks.flatMap(({ released }) => released);
@@ -751,7 +750,7 @@ export class Member {
     if (assignment) {
       this.#checkSubscription(assignment.generation);
       this.ownership.assign(assignment, heartbeat);
-      if (this.leases.ordering === "partition") this.#dropExpired(assignment, leases);
+      if (this.leases.isOrdered) this.#dropExpired(assignment, leases);
       const validForMs = assignment.validFor ? durationMs(assignment.validFor) : 0;
       if (!namesAll || validForMs <= 0) {
         // The response does not say that all leases still hold.
@@ -781,7 +780,7 @@ export class Member {
     for (const { message } of leases) {
       const entry = partitions.get(message.partition) ?? { partition: message.partition, offsets: [], deliveries: [] };
       entry.offsets.push(message.offset);
-      if (this.leases.ordering !== "partition") entry.deliveries.push(message.delivery);
+      if (!this.leases.isOrdered) entry.deliveries.push(message.delivery);
       partitions.set(message.partition, entry);
     }
     return [...partitions.values()];

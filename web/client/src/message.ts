@@ -85,7 +85,9 @@ export function toBytes(field: string, value: unknown): Uint8Array {
 }
 
 /** Refuses the values that `JSON.stringify` turns into `{}`, `null` or nothing. It omits undefined and methods. */
-function refuseLoss(name: string, value: unknown): unknown {
+function refuseLoss(this: Record<string, unknown>, name: string, encoded: unknown): unknown {
+  // An invalid Date has encoded itself as null already.
+  const value = encoded === null && kindOf(this[name]) === "Date" ? NaN : encoded;
   const isOmitted = value === undefined || typeof value === "function";
   const isKept = /^(String|Boolean|Null|Object|Array)$/.test(kindOf(value)) || Number.isFinite(value);
   if (isKept || (isOmitted && name)) return value;
@@ -113,6 +115,10 @@ function encodePayload(message: OutgoingMessage): Uint8Array {
   if (isOpaque || hasOtherContent)
     throw invalid("payload", `is missing in { ${names.join(", ")} }; use { payload } or { json }`);
   return new Uint8Array();
+}
+
+export function checkSize(bytes: number, maxBytes: number): void {
+  if (bytes > maxBytes) throw invalid("message", `has ${bytes} bytes; this topic allows at most ${maxBytes}`);
 }
 
 interface Encoded {
@@ -150,7 +156,7 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): Encod
     }
     bytes += nameBytes + valueBytes + 4;
   }
-  if (bytes > maxBytes) throw invalid("message", `has ${bytes} bytes; this topic allows at most ${maxBytes}`);
+  checkSize(bytes, maxBytes);
   const partition = message.partition ?? null;
   const requested = partition === null ? undefined : integer("partition", partition);
   const time = message.eventTime ?? null;

@@ -90,7 +90,7 @@ export class Ownership {
 
   /** Queues a pulled message. In ordered mode, it can arrive before an assignment has named its partition. */
   receive(lease: Lease): void {
-    if (this.#leases.ordering !== "partition") {
+    if (!this.#leases.isOrdered) {
       this.#leases.add(lease);
       return;
     }
@@ -140,7 +140,7 @@ export class Ownership {
     if (this.isSkipped(lease)) return -Infinity;
     if (!partition.running.has(lease)) return Infinity;
     if (this.#lost.has(lease)) return -Infinity;
-    if (this.#leases.ordering === "partition") {
+    if (this.#leases.isOrdered) {
       return Math.min(this.validUntil, this.#handovers.get(partition.number)?.movesAt ?? Infinity);
     }
     if (this.#leases.holds(lease)) return Math.min(this.validUntil, this.unconfirmedEnd(lease));
@@ -207,7 +207,7 @@ export class Ownership {
     this.isPaused = assignment.paused;
     this.acceptsUnstarted = assignment.acceptsUnstarted;
     if (assignment.generation > this.#prompted) this.#prompted = assignment.generation;
-    if (this.#leases.ordering === "partition") this.#assignOrdered(assignment, heartbeat);
+    if (this.#leases.isOrdered) this.#assignOrdered(assignment, heartbeat);
     else this.#assignShared(assignment, heartbeat);
   }
 

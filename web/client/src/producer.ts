@@ -2,11 +2,12 @@ import { Code } from "@connectrpc/connect";
 import type { GetTopicResponse, Message as WireMessage, PublishResult } from "./api.js";
 import { Condition, within } from "./async.js";
 import { integer } from "./check.js";
+import { monotonicNow } from "./clock.js";
 import type { Connection } from "./connection.js";
-import { canceled, invalid, notSent, TapedeckError } from "./errors.js";
+import { canceled, notSent, TapedeckError, withOutcome } from "./errors.js";
 import { partitionFor } from "./hash.js";
 import { Identities, type Identity } from "./identity.js";
-import { encodeMessage, type OutgoingMessage } from "./message.js";
+import { checkSize, encodeMessage, type OutgoingMessage } from "./message.js";
 import { signalOf, unlessEvent, type ProducerOptions } from "./options.js";
 import { onAbort } from "./signal.js";
 
@@ -25,7 +26,7 @@ interface Pending {
   requested: number | undefined;
   wire: WireMessage;
   bytes: number;
-  /** On the clock of performance.now. */
+  /** On the clock of `monotonicNow`. */
   deadline: number;
   resolve(result: Published): void;
   reject(error: TapedeckError): void;
@@ -78,7 +79,7 @@ export class Producer {
   /** The topic that now has the name, until the requests for the old one have ended. */
   #recreated: GetTopicResponse | undefined;
   #accepted = 0;
-  #refreshAt = performance.now() + topicRefreshMs;
+  #refreshAt = monotonicNow() + topicRefreshMs;
   readonly #identities: Identities;
   #keylessPartition: number;
   #requests = 0;
@@ -124,11 +125,11 @@ export class Producer {
         { reason: "THROTTLED" },
       );
     }
-    if (performance.now() >= this.#refreshAt) void this.#refreshTopic();
+    if (monotonicNow() >= this.#refreshAt) void this.#refreshTopic();
     const { wire, bytes, requested } = encodeMessage(message, this.#maxMessageBytes());
     const partition = this.#route(wire.key, requested);
     const number = ++this.#accepted;
-    const deadline = performance.now() + this.#options.deliveryTimeoutMs;
+    const deadline = monotonicNow() + this.#options.deliveryTimeoutMs;
     const result = new Promise<Published>((resolve, reject) =>
       partition.queue.push({ number, requested, wire, bytes, deadline, resolve, reject }),
     );
@@ -222,7 +223,7 @@ export class Producer {
     const call = { signal: this.#options.signal, timeoutMs: this.#connection.attemptTimeoutMs };
     // A lasting failure also fails the publishes, which report it.
     await this.#readTopic(call).catch(() => undefined);
-    this.#refreshAt = performance.now() + topicRefreshMs;
+    this.#refreshAt = monotonicNow() + topicRefreshMs;
   }
 
   async #readTopic(call: { signal?: AbortSignal; timeoutMs: number }): Promise<void> {
@@ -250,8 +251,7 @@ export class Producer {
     const messages = partitions.flatMap(({ queue }) => queue.splice(0)).sort((a, b) => a.number - b.number);
     for (const message of messages) {
       try {
-        if (message.bytes > this.#maxMessageBytes())
-          throw invalid("message", `has ${message.bytes} bytes; this topic allows at most ${this.#maxMessageBytes()}`);
+        checkSize(message.bytes, this.#maxMessageBytes());
         this.#route(message.wire.key, message.requested).queue.push(message);
       } catch (error) {
         message.reject(TapedeckError.from(error));
@@ -310,7 +310,7 @@ export class Producer {
 
   #deliver(partition: Partition, batch: Pending[], signal: AbortSignal): Promise<PublishResult[]> {
     if (this.#fatal) throw this.#fatal;
-    const timeoutMs = batch[0]!.deadline - performance.now();
+    const timeoutMs = batch[0]!.deadline - monotonicNow();
     if (timeoutMs <= 0) {
       throw new TapedeckError(Code.DeadlineExceeded, `not sent within ${this.#options.deliveryTimeoutMs} ms`, {
         reason: "NOT_SENT",
@@ -362,8 +362,7 @@ export class Producer {
     try {
       await this.#readTopic(call);
     } catch (cause) {
-      const error = TapedeckError.from(cause);
-      throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+      throw withOutcome(TapedeckError.from(cause), false, cause);
     }
     if (this.#recreated) throw recreatedError(this.#topic.name);
   }

@@ -1,6 +1,7 @@
 // The same as internal/session/pull_size.go, which gives the reasons.
 
 import type { PullResponse } from "./api.js";
+import { messageBytes } from "./leases.js";
 
 const pullMs = 2500;
 const firstBytes = 256 << 10;
@@ -43,10 +44,5 @@ export class PullSize {
 
 /** Returns the size of a response's messages, as its limit counts them. */
 export function responseBytes({ messages }: PullResponse): number {
-  let bytes = 0;
-  for (const { key, payload, attributes } of messages) {
-    bytes += key.length + payload.length;
-    for (const name in attributes) bytes += name.length + attributes[name]!.length;
-  }
-  return bytes;
+  return messages.reduce((bytes, message) => bytes + messageBytes(message), 0);
 }

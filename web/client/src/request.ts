@@ -15,8 +15,8 @@ import { invalid } from "./errors.js";
 import { checkFields, type Shape } from "./fields.js";
 
 const forms: Record<string, string> = {
-  "google.protobuf.Duration": "a duration such as { seconds: 60n }",
-  "google.protobuf.Timestamp": "a timestamp such as { seconds: 1767225600n }",
+  Duration: "a duration such as { seconds: 60n }",
+  Timestamp: "a timestamp such as { seconds: 1767225600n }",
 };
 const readOnlyMethod = /^(Get.*|List.*|WhoAmI|Fetch)$/;
 const shapes = new WeakMap<DescMessage, Shape>();
@@ -86,7 +86,7 @@ function checkValue(field: DescField, value: unknown, isReadOnly: boolean): void
   if (field.enum && typeof value === "string" && Number.isNaN(Number(value)))
     throw invalid(localName, `must be a value of the enum ${field.enum.name}, not a string`);
   if (!schema || value === undefined || value === null) return;
-  const form = forms[schema.typeName];
+  const form = forms[schema.name];
   // A duration such as { minutes: 5 } would count as 0.
   const hasOtherUnits =
     form && !("seconds" in Object(value) || "nanos" in Object(value)) && Object.keys(value).length > 0;

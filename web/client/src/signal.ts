@@ -29,16 +29,17 @@ function startWatch(signal: AbortSignal): Watch {
   return watch;
 }
 
-/** Runs a task that adds listeners of its own with a private signal, which follows the given one. */
+/** Runs a task with a controller of its own, which follows the signal. The task can add listeners to it. */
 export async function withOwnSignal<T>(
   signal: AbortSignal | undefined,
-  task: (signal: AbortSignal | undefined) => Promise<T>,
+  task: (own: AbortController) => Promise<T>,
 ): Promise<T> {
-  if (!signal || signal.aborted) return task(signal);
   const own = new AbortController();
-  const stopWatching = onAbort(signal, () => own.abort(signal.reason));
+  const follow = (): void => own.abort(signal?.reason);
+  const stopWatching = onAbort(signal, follow);
+  if (signal?.aborted) follow();
   try {
-    return await task(own.signal);
+    return await task(own);
   } finally {
     stopWatching();
   }

@@ -73,7 +73,7 @@ export class Delivery extends Message {
    */
   nack(options: { delayMs?: number; error?: unknown } = {}): void {
     const { delayMs, error } = nackOptions(options);
-    this.#calls.nack(this.#call, { delayMs, error: errorText(error), reject: false });
+    this.#calls.nack(this.#call, { delayMs, error: errorText(error) });
   }
 
   /**
@@ -81,7 +81,7 @@ export class Delivery extends Message {
    * the message is nacked instead and `onError` gets the broker's error.
    */
   reject(error?: unknown): void {
-    this.#calls.nack(this.#call, { delayMs: undefined, error: errorText(error), reject: true });
+    this.#calls.nack(this.#call, { error: errorText(error), reject: true });
   }
 }
 
@@ -268,7 +268,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
    * it aborts the messages' signals and rejects. The subscriber then leaves without waiting for the handlers, and
    * their messages use no attempt.
    */
-  close(options: { timeoutMs?: number } = {}): Promise<void> {
+  async close(options: { timeoutMs?: number } = {}): Promise<void> {
     const { timeoutMs } = closeOptions(unlessEvent(options));
     if (timeoutMs !== undefined) return this.#closeWithin(timeoutMs);
     return (this.#closing ??= this.#close(false));
@@ -340,7 +340,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
     this.#calls.finish(call);
     this.#member.changed.notify();
     if (this.#isStopping || call.abortReason) return;
-    this.#calls.nack(call, { delayMs: 0, error: "the loop was left without an ack or a nack", reject: false });
+    this.#calls.nack(call, { delayMs: 0, error: "the loop was left without an ack or a nack" });
   }
 
   async #handle(task: Task, callHandler: () => unknown): Promise<void> {
@@ -358,7 +358,7 @@ export class Subscriber implements AsyncIterable<Delivery> {
         this.#calls.settleBatch(calls, "retry");
       } else {
         this.#member.noteOutcome(unsettled(calls), true);
-        this.#calls.settleBatch(calls, { delayMs: undefined, error: errorText(error), reject: false });
+        this.#calls.settleBatch(calls, { error: errorText(error) });
         this.#member.reportException(error);
       }
     } finally {

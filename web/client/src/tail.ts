@@ -5,7 +5,7 @@ import type { TailEnd, TailRequestSchema, TailResponse } from "./api.js";
 import { backoffMs, sleep } from "./async.js";
 import { integer, kindOf, position, timestamp } from "./check.js";
 import type { Connection } from "./connection.js";
-import { invalid, TapedeckError } from "./errors.js";
+import { invalid, TapedeckError, withOutcome } from "./errors.js";
 import { Message } from "./message.js";
 import { tailOptions, type TailCursor, type TailOptions, type TailPosition } from "./options.js";
 import { onAbort } from "./signal.js";
@@ -187,7 +187,7 @@ export class Tail implements AsyncIterable<Message> {
     } catch (cause) {
       const error = reason ?? explain(TapedeckError.from(cause));
       if (error.retryable && !signal?.aborted) this.#connection.leave(server);
-      throw new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown: false });
+      throw withOutcome(error, false, cause);
     } finally {
       isWaiting = false;
       stopWatchdog();

@@ -1,3 +1,5 @@
+import { monotonicNow } from "./clock.js";
+
 /** How long handlers may run in a row before the event loop gets a turn. */
 const maxBusyMs = 10;
 /** The longest pause after a turn. It is enough for a request to a nearby node. */
@@ -8,10 +10,10 @@ const maxPauseMs = 50;
  * session expires. A subscriber therefore gives the event loop a turn between them.
  */
 export class Turns {
-  #lastTurn = performance.now();
+  #lastTurn = monotonicNow();
 
   get isDue(): boolean {
-    return performance.now() - this.#lastTurn >= maxBusyMs;
+    return monotonicNow() - this.#lastTurn >= maxBusyMs;
   }
 
   /**
@@ -19,11 +21,11 @@ export class Turns {
    * two of them. So while `isHeartbeatLate` holds, the pause goes on for up to a tenth of the time since the last one.
    */
   async take(isHeartbeatLate: () => boolean): Promise<void> {
-    const start = performance.now();
+    const start = monotonicNow();
     const end = start + Math.min(maxPauseMs, (start - this.#lastTurn) / 10);
     do await nextTask();
-    while (isHeartbeatLate() && performance.now() < end);
-    this.#lastTurn = performance.now();
+    while (isHeartbeatLate() && monotonicNow() < end);
+    this.#lastTurn = monotonicNow();
   }
 }
 

@@ -122,7 +122,7 @@ export class WaitingMessages {
 
   /** Reports whether they alone fill the coming calls of a shared subscription's handlers. */
   #hasEnoughSmallBatches(comingCalls: number): boolean {
-    if (!this.#hasBatches || this.#leases.ordering === "partition" || this.#speed.idleHandlers > 0) return false;
+    if (!this.#hasBatches || this.#leases.isOrdered || this.#speed.idleHandlers > 0) return false;
     let calls = 0;
     for (const queue of this.#leases.queued()) {
       for (const lease of queue) calls += this.#smallCalls(lease);

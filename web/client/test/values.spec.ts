@@ -126,6 +126,7 @@ test("a message whose content would be lost is refused", async () => {
     [() => publish({ json: { tags: new Set(["a"]) } }), /^json .*Set.* "tags"/],
     [() => publish({ json: [new Map([["a", 1]])] }), /^json .*Map/],
     [() => publish({ json: { price: NaN } }), /^json .*NaN.* "price"/],
+    [() => publish({ json: { at: new Date("soon") } }), /^json .*NaN.* "at"/],
     [() => publish({ json: { offset: 1n } }), /^json .*BigInt.* "offset"/],
     [() => publish({ json: () => 1 }), /^json .*Function/],
     [() => publish({ json: circular }), /^json.*circular/],

@@ -10,3 +10,18 @@ plugins:
   - local: protoc-gen-es
     out: out
     opt: [target=ts, import_extension=js]
+# The generated code embeds each file's options, and those for other languages only enlarge a browser's bundle.
+# buf cannot delete an option, so this shortens the one that the schema has, and adds no others.
+managed:
+  enabled: true
+  override:
+    - { file_option: go_package, value: "-" }
+  disable:
+    - file_option: csharp_namespace
+    - file_option: java_multiple_files
+    - file_option: java_outer_classname
+    - file_option: java_package
+    - file_option: objc_class_prefix
+    - file_option: php_metadata_namespace
+    - file_option: php_namespace
+    - file_option: ruby_package

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/types.proto.
  */
 export const file_tapedeck_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("Chd0YXBlZGVjay92MS90eXBlcy5wcm90bxILdGFwZWRlY2sudjEiLwoKU2Vla0N1cnNvchIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEIiwKCU5vdExlYWRlchIOCgZsZWFkZXIYASABKAkSDwoHYWRkcmVzcxgCIAEoCUI5WjdnaXRodWIuY29tL3RhcGVkZWNrL3RhcGVkZWNrL2FwaS90YXBlZGVjay92MTt0YXBlZGVja3YxYgZwcm90bzM");
+  fileDesc("Chd0YXBlZGVjay92MS90eXBlcy5wcm90bxILdGFwZWRlY2sudjEiLwoKU2Vla0N1cnNvchIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEIiwKCU5vdExlYWRlchIOCgZsZWFkZXIYASABKAkSDwoHYWRkcmVzcxgCIAEoCUIDWgEtYgZwcm90bzM");
 
 /**
  * SeekCursor is a subscription's position in one partition.

@@ -2,11 +2,14 @@ import { Code, ConnectError, createClient, type Interceptor, type Transport } fr
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AdminService, DeadLetterService, PubSubService, RedriveService, ScheduleService, TailService } from "./api.js";
 import { backoffMs, ranOutOfTime, sleep, within } from "./async.js";
-import { canceled, integer, invalid, isFixedLimit, notSent, TapedeckError } from "./errors.js";
+import { amount, maxInt32 } from "./check.js";
+import { monotonicNow } from "./clock.js";
+import { canceled, invalid, isFixedLimit, notSent, TapedeckError, withOutcome } from "./errors.js";
 import { NodeHealth } from "./health.js";
+import { fetchOverHttp1 } from "./http1.js";
 import type { ClientOptions } from "./options.js";
 import { clusterIdHeader, recoveryHeader, withProxyErrors } from "./proxy.js";
-import { checkRequest } from "./request.js";
+import { copyRequest } from "./request.js";
 import { withOwnSignal } from "./signal.js";
 import { forStream, onDataKey, withProgress } from "./stream.js";
 
@@ -22,7 +25,7 @@ const numberedMethod = /^(OpenProducer|Publish|Schedule|Pull|Nack|LeaveSubscript
 const loopbackHost = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 // Error codes of Node.js that occur before a request is sent.
 const untrustedIssuer = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)|SELF_SIGNED_CERT|^CERT_SIGNATURE_FAILURE$/;
-const notConnected = /^(ECONNREFUSED|ENOTFOUND|CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|ERR_TLS_CERT_ALTNAME_INVALID)$/;
+const notConnected = /^(UND_ERR_CONNECT_TIMEOUT|CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|ERR_TLS_CERT_ALTNAME_INVALID)$/;
 
 export interface RetryOptions {
   signal?: AbortSignal;
@@ -69,6 +72,7 @@ export class Connection {
   /** The time limit of the first calls of a producer or subscriber. */
   readonly startTimeoutMs: number;
   readonly #options: ClientOptions;
+  readonly #fetch: typeof fetch;
   readonly #nodes: Node[];
   #current = 0;
   #clusterId: string | undefined;
@@ -77,16 +81,14 @@ export class Connection {
 
   /** Returns a unary transport that sends each request once. It leaves a frozen node if the caller can repeat it. */
   #unary(canRepeat: (method: string) => boolean): Transport["unary"] {
-    return (method, callerSignal, limitMs, header, input, context) => {
-      const send = async (node: Node, headers: Headers, { signal, timeoutMs }: Attempt) =>
-        node.transport.unary(method, signal, timeoutMs, headers, input, context).catch((cause: unknown) => {
-          throw transportError(node.url, cause);
-        });
+    return (method, signal, limitMs, header, input, context) => {
       const isWatched = this.#nodes.length > 1 && canRepeat(method.name);
-      return this.#attempt(header, { signal: callerSignal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) => {
-        const request = (signal?: AbortSignal) => send(node, headers, { signal, timeoutMs });
-        return isWatched ? node.health.watch(callerSignal, request) : withOwnSignal(callerSignal, request);
-      });
+      return this.#attempt(header, { signal, timeoutMs: limitMs }, true, (node, headers, timeoutMs) =>
+        withOwnSignal(signal, (own) => {
+          const response = node.transport.unary(method, own.signal, timeoutMs, headers, input, context);
+          return isWatched ? node.health.watch(own, response) : response;
+        }),
+      );
     };
   }
 
@@ -95,7 +97,7 @@ export class Connection {
     unary: this.#unary((method) => idempotentMethod.test(method) || numberedMethod.test(method)),
     stream: (method, signal, limitMs, header, input, context) =>
       this.#attempt(header, { signal, timeoutMs: limitMs }, false, ({ url, health }, headers, timeoutMs) => {
-        const fetch = forStream(withProxyErrors(url, this.#options.fetch), () => {
+        const fetch = forStream(withProxyErrors(url, this.#fetch), () => {
           health.heard();
           context?.get(onDataKey)?.();
         });
@@ -106,8 +108,9 @@ export class Connection {
   /** Retries unary requests when that is safe. */
   readonly retrying: Transport = {
     ...this.#once,
-    unary: async (method, signal, timeoutMs, header, input, context) => {
-      checkRequest(method, input);
+    unary: async (method, signal, timeoutMs, header, request, context) => {
+      const input = copyRequest(method, request);
+      if (timeoutMs !== undefined && timeoutMs !== Infinity) amount(-maxInt32)("timeoutMs", timeoutMs);
       const idempotent = idempotentMethod.test(method.name);
       const waitMs = Number((input as { wait?: { seconds?: bigint } }).wait?.seconds ?? 0) * 1000;
       const send = this.#unary(() => idempotent);
@@ -130,22 +133,24 @@ export class Connection {
 
   constructor(options: ClientOptions) {
     this.#options = options;
+    this.#fetch = options.fetch ?? fetchOverHttp1;
     this.rack = options.rack;
     this.#clusterId = options.clusterId;
-    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 30_000);
-    this.attemptTimeoutMs = integer("attemptTimeoutMs", options.attemptTimeoutMs ?? 6000);
+    this.timeoutMs = options.timeoutMs ?? 30_000;
+    this.attemptTimeoutMs = options.attemptTimeoutMs ?? 6000;
     this.startTimeoutMs = options.waitForReady ? Infinity : this.timeoutMs;
-    this.#nodes = [options.servers].flat().map((url) => {
+    this.#nodes = [options.servers].flat().map((server) => {
+      const url = String(server);
       if (!/^https?:\/\/[^@]+$/.test(url) || !URL.canParse(url))
         throw invalid("servers", "use URLs such as http://127.0.0.1:7070, without credentials");
       const { protocol, hostname } = new URL(url);
       if (options.token && protocol === "http:" && !loopbackHost.test(hostname) && !options.allowPlaintextToken) {
         throw invalid("token", `${url} does not use TLS; use https, or set allowPlaintextToken`);
       }
-      const health = new NodeHealth(url, options.fetch, () => this.#nodes.map((node) => node.health));
+      const health = new NodeHealth(url, this.#fetch, () => this.#nodes.map((node) => node.health));
       const transport = this.#createTransport(
         url,
-        withProgress(withProxyErrors(url, options.fetch), () => health.heard()),
+        withProgress(withProxyErrors(url, this.#fetch), () => health.heard()),
       );
       return { url, transport, health, wrongCluster: false, failedAt: -Infinity };
     });
@@ -162,15 +167,15 @@ export class Connection {
     attempt: (call: { signal?: AbortSignal; timeoutMs: number }, outcomeUnknown: boolean) => Promise<T>,
     { signal, waitMs = 0, timeoutMs = this.timeoutMs + waitMs, idempotent = true, outlastsLimits }: RetryOptions = {},
   ): Promise<T> {
-    const deadline = performance.now() + timeoutMs;
+    const deadline = monotonicNow() + timeoutMs;
     let attemptMs = idempotent ? this.attemptTimeoutMs + waitMs : timeoutMs;
     let outcomeUnknown = false;
     let reported: TapedeckError | undefined;
     for (let failures = 1; !signal?.aborted; failures++) {
-      const remainingMs = Math.max(1, Math.ceil(deadline - performance.now()));
-      const began = performance.now();
+      const remainingMs = Math.max(1, Math.ceil(deadline - monotonicNow()));
+      const began = monotonicNow();
       try {
-        return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs) }, outcomeUnknown);
+        return await attempt({ signal, timeoutMs: Math.min(attemptMs, remainingMs, maxInt32) }, outcomeUnknown);
       } catch (cause) {
         const error = TapedeckError.from(cause);
         outcomeUnknown ||= error.outcomeUnknown;
@@ -182,13 +187,7 @@ export class Connection {
         const delayMs = backoffMs(failures, error.retryAfterMs);
         const endsAtLimit = isFixedLimit(error) && !outlastsLimits && timeoutMs !== Infinity;
         const mayRetry = error.retryable && !endsAtLimit && (idempotent || !outcomeUnknown);
-        if (!mayRetry || performance.now() + delayMs >= deadline) {
-          throw new TapedeckError(reported.code, reported.message, {
-            ...reported,
-            cause: reported.cause,
-            outcomeUnknown,
-          });
-        }
+        if (!mayRetry || monotonicNow() + delayMs >= deadline) throw withOutcome(reported, outcomeUnknown);
         await sleep(delayMs, signal);
       }
     }
@@ -198,7 +197,7 @@ export class Connection {
   /** Switches to the server with the given host:port, unless it is not configured or has failed recently. */
   prefer(address: string): void {
     const index = this.#nodes.findIndex(
-      ({ url, failedAt }) => url.split("/")[2] === address && performance.now() - failedAt > 30_000,
+      ({ url, failedAt }) => url.split("/")[2] === address && monotonicNow() - failedAt > 30_000,
     );
     if (index >= 0) this.#current = index;
   }
@@ -210,7 +209,7 @@ export class Connection {
 
   /** Notes that a server has failed. Concurrent failures on one server advance the index only once. */
   leave(index: number): void {
-    this.#nodes[index]!.failedAt = performance.now();
+    this.#nodes[index]!.failedAt = monotonicNow();
     if (this.#current !== index) return;
     // Errors of the other nodes during a failover must not lead back to the frozen one.
     for (let step = 1; step <= this.#nodes.length; step++) {
@@ -244,20 +243,20 @@ export class Connection {
     canResend: boolean,
     send: (node: Node, headers: Headers, timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    const deadline = timeoutMs && timeoutMs > 0 ? performance.now() + timeoutMs : undefined;
-    const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - performance.now()));
+    const deadline = timeoutMs && timeoutMs > 0 ? monotonicNow() + timeoutMs : undefined;
+    const remainingMs = () => deadline && Math.max(1, Math.ceil(deadline - monotonicNow()));
     let token = await this.#token({ signal, timeoutMs: remainingMs() });
     for (let isReplacement = false; ; isReplacement = true) {
       const headers = new Headers(header);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       if (this.#clusterId) headers.set(clusterIdHeader, this.#clusterId);
       if (this.#recovery > 0n) headers.set(recoveryHeader, this.#recovery.toString());
-      const began = performance.now();
+      const began = monotonicNow();
       try {
         return await this.#sendToNode(signal, (node) => send(node, headers, remainingMs()));
       } catch (error) {
         const isRejected = TapedeckError.from(error).code === Code.Unauthenticated;
-        const wasNeverValid = isReplacement && performance.now() - began < quickRejectionMs;
+        const wasNeverValid = isReplacement && monotonicNow() - began < quickRejectionMs;
         if (!isRejected || !canResend || wasNeverValid) throw error;
         const rejected = token;
         token = await this.#token({ signal, timeoutMs: remainingMs() });
@@ -306,6 +305,21 @@ async function callTokenFunction(token: () => string | Promise<string>): Promise
   }
 }
 
+/** The cause of a failed `fetch` in Node.js. */
+interface NetworkError {
+  code?: string;
+  syscall?: string;
+  /** The error of each address of a host. */
+  errors?: NetworkError[];
+}
+
+/** A code such as EHOSTUNREACH also ends open connections, so only the system call proves that nothing was sent. */
+function failedToConnect({ code = "", syscall, errors }: NetworkError): boolean {
+  return (
+    errors?.every(failedToConnect) ?? (syscall === "connect" || syscall === "getaddrinfo" || notConnected.test(code))
+  );
+}
+
 function transportError(url: string, thrown: unknown): TapedeckError {
   if (thrown instanceof TapedeckError) return thrown;
   const { cause, rawMessage } = ConnectError.from(thrown);
@@ -313,11 +327,12 @@ function transportError(url: string, thrown: unknown): TapedeckError {
   if (rawMessage.startsWith("serialize binary: ")) return invalid("request", rawMessage);
   if (!(cause instanceof TypeError)) return TapedeckError.from(thrown);
   // fetch reports network errors as TypeError. Only Node.js reveals whether it had a connection.
-  const code = (cause.cause as { code?: string } | undefined)?.code ?? cause.message;
-  if (untrustedIssuer.test(code)) {
-    const message = `the certificate of ${url} is not trusted (${code}); set NODE_EXTRA_CA_CERTS to the cluster's CA file`;
-    return new TapedeckError(Code.Unavailable, message, { reason: "NOT_SENT", cause });
-  }
-  const reason = notConnected.test(code) ? "NOT_SENT" : "";
-  return new TapedeckError(Code.Unavailable, `cannot reach ${url}: ${code}`, { reason, cause });
+  const failure = Object(cause.cause) as NetworkError;
+  const code = failure.code ?? cause.message;
+  const isUntrusted = untrustedIssuer.test(code);
+  const message = isUntrusted
+    ? `the certificate of ${url} is not trusted (${code}); set NODE_EXTRA_CA_CERTS to the cluster's CA file`
+    : `cannot reach ${url}: ${code}`;
+  const reason = isUntrusted || failedToConnect(failure) ? "NOT_SENT" : "";
+  return new TapedeckError(Code.Unavailable, message, { reason, cause });
 }

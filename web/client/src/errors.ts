@@ -93,6 +93,11 @@ export function isFixedLimit({ code, reason, retryAfterMs }: TapedeckError): boo
   return code === Code.ResourceExhausted && !reason && retryAfterMs === 0;
 }
 
+/** Restates the error of one request for the whole call, whose outcome can differ. */
+export function withOutcome(error: TapedeckError, outcomeUnknown: boolean, cause = error.cause): TapedeckError {
+  return new TapedeckError(error.code, error.message, { ...error, cause, outcomeUnknown });
+}
+
 export function invalid(field: string, problem: string): TapedeckError {
   const separator = /^(is|has|must|cannot|needs|requires) /.test(problem) ? " " : ": ";
   return new TapedeckError(Code.InvalidArgument, field + separator + problem, { field });
@@ -106,11 +111,4 @@ export function canceled(signal: AbortSignal | undefined, outcomeUnknown: boolea
 export function notSent(signal: AbortSignal | undefined, message: string): TapedeckError {
   if (signal?.aborted) return canceled(signal, false);
   return new TapedeckError(Code.DeadlineExceeded, message, { reason: "NOT_SENT" });
-}
-
-/** Returns a numeric option after checking its range. The default maximum is that of setTimeout. */
-export function integer(field: string, value: number, min = 1, max = 2 ** 31 - 1): number {
-  if (!Number.isInteger(value) || value < min || value > max)
-    throw invalid(field, `${value} is not an integer from ${min} to ${max}`);
-  return value;
 }

@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { sleep } from "./async.js";
+import { monotonicNow } from "./clock.js";
 import { TapedeckError } from "./errors.js";
-import { onAbort } from "./signal.js";
 
 /** How long nothing may come from a node that owes a response, and how long it then has to answer a health check. */
 const quietMs = 2000;
@@ -14,7 +14,7 @@ interface Watcher {
 /** Tells a frozen node, which takes requests and never responds, from one that is busy or holds a long poll. */
 export class NodeHealth {
   readonly #url: string;
-  readonly #fetch: typeof fetch | undefined;
+  readonly #fetch: typeof fetch;
   readonly #all: () => NodeHealth[];
   /** The oldest comes first. */
   readonly #watchers = new Set<Watcher>();
@@ -24,15 +24,15 @@ export class NodeHealth {
   #isFrozen = false;
 
   /** `all` returns the client's nodes, including this one. */
-  constructor(url: string, custom: typeof fetch | undefined, all: () => NodeHealth[]) {
+  constructor(url: string, next: typeof fetch, all: () => NodeHealth[]) {
     this.#all = all;
     this.#url = url;
-    this.#fetch = custom;
+    this.#fetch = next;
   }
 
   /** Notes that a response, or a part of one, has arrived. */
   heard(): void {
-    this.#heardAt = performance.now();
+    this.#heardAt = monotonicNow();
     this.#isFrozen = false;
     this.#check?.abort();
   }
@@ -45,7 +45,7 @@ export class NodeHealth {
 
   /** Calls back if the node is found to be frozen. The result cancels that. */
   onFrozen(onFrozen: Watcher["onFrozen"]): () => void {
-    const watcher = { since: performance.now(), onFrozen };
+    const watcher = { since: monotonicNow(), onFrozen };
     this.#watchers.add(watcher);
     this.#timer ??= setTimeout(this.#checkIfQuiet, quietMs);
     return () => {
@@ -58,29 +58,25 @@ export class NodeHealth {
     };
   }
 
-  /** Runs a request, and gives it up if the node is found to be frozen. */
-  async watch<T>(signal: AbortSignal | undefined, request: (signal?: AbortSignal) => Promise<T>): Promise<T> {
-    if (signal?.aborted) return request(signal);
-    const own = new AbortController();
+  /** Waits for a request, and aborts it through its controller if the node is found to be frozen. */
+  async watch<T>(own: AbortController, request: Promise<T>): Promise<T> {
     let frozen: TapedeckError | undefined;
-    const stopFollowing = onAbort(signal, () => own.abort(signal?.reason));
     const stopWatching = this.onFrozen((error) => {
       frozen = error;
       own.abort();
     });
     try {
-      return await request(own.signal);
+      return await request;
     } catch (error) {
       throw frozen ?? error;
     } finally {
-      stopFollowing();
       stopWatching();
     }
   }
 
   readonly #checkIfQuiet = (): void => {
     const [oldest] = this.#watchers;
-    const remainingMs = Math.max(oldest!.since, this.#heardAt) + quietMs - performance.now();
+    const remainingMs = Math.max(oldest!.since, this.#heardAt) + quietMs - monotonicNow();
     this.#timer = setTimeout(this.#checkIfQuiet, remainingMs > 0 ? remainingMs : quietMs / 4);
     if (remainingMs <= 0) void this.#runCheck();
   };
@@ -88,7 +84,7 @@ export class NodeHealth {
   async #runCheck(): Promise<void> {
     if (this.#check) return;
     const check = (this.#check = new AbortController());
-    const began = performance.now();
+    const began = monotonicNow();
     const others = this.#all().filter((node) => node !== this);
     void this.#askNode(check.signal);
     await waitInSteps(quietMs / 2, check.signal);
@@ -107,7 +103,8 @@ export class NodeHealth {
 
   async #askNode(signal: AbortSignal): Promise<void> {
     try {
-      const response = await (this.#fetch ?? fetch)(`${this.#url.replace(/\/$/, "")}/healthz`, { signal });
+      const next = this.#fetch; // a browser refuses to run its fetch as a method
+      const response = await next(`${this.#url.replace(/\/$/, "")}/healthz`, { signal });
       await response.arrayBuffer();
     } catch {
       // A browser may hide the response, and a node that is down fails its requests by itself.

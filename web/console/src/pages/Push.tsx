@@ -25,6 +25,7 @@ export function PushCard({ push, status }: { push: PushSettings; status?: PushSt
             </code>
           ),
           Format: `${formats[push.format] ?? "Unknown"}, ${push.signed ? "signed" : "unsigned"}`,
+          ...(push.contentType && { "Content type": push.contentType }),
           Principal: push.principal || none,
           Node: status?.node || none,
           "Requests in flight": `${status?.inFlight ?? 0} of ${push.concurrency}`,

@@ -45,7 +45,7 @@ export type CreateTopicRequest = Message<"tapedeck.v1.CreateTopicRequest"> & {
   partitions: number;
 
   /**
-   * The replication factor: 1, 3 or 5 (default 3).
+   * The replication factor: 1, 3 or 5. Default: 3, or 1 on a dev cluster of fewer than three nodes.
    *
    * @generated from field: uint32 replicas = 3;
    */

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -327,6 +328,43 @@ func TestAnAckLeavesANodeThatHangs(t *testing.T) {
 		freeze()
 		if _, err := c.Ack(ctx, &tapedeckv1.AckRequest{Subscription: "orders/mail"}); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+// Behind a balancer, the connections to a silent node stay open while new ones reach another node.
+func TestOneTimeoutEndsAllIdleConnections(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
+		good := network.startFake()
+		first, freeze := network.freezable(good.address)
+		var target atomic.Pointer[string]
+		target.Store(&first)
+		dial := func(ctx context.Context, kind, _ string) (net.Conn, error) {
+			time.Sleep(time.Millisecond) // concurrent calls then open a connection each
+			return network.process.Dial(ctx, kind, *target.Load())
+		}
+		c, err := New(Config{Addresses: []string{first}, NoDirect: true, Dial: dial, CallTimeout: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		getTopic := func() error {
+			_, err := c.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: "orders"})
+			return err
+		}
+		var calls sync.WaitGroup
+		for range 5 {
+			calls.Go(func() { _ = getTopic() })
+		}
+		calls.Wait()
+		time.Sleep(time.Second) // the last dials end
+		freeze()
+		target.Store(&good.address)
+		if getTopic() == nil {
+			t.Fatal("the first call has not used an old connection")
+		}
+		if err := getTopic(); err != nil {
+			t.Error(err)
 		}
 	})
 }

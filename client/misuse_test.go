@@ -298,3 +298,30 @@ func TestASecondRunSaysWhatToDo(t *testing.T) {
 		}
 	})
 }
+
+// A deferred Shutdown often has the context that a signal has just canceled.
+func TestAnEndedContextStillFlushes(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+		backlog(t, cluster.Client(), &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 0)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		c := ownClient(t, cluster)
+		first, second := jobsProducer(t, c), jobsProducer(t, c)
+		err := errors.Join(
+			first.PublishAsync(ended, &client.Message{Payload: []byte("a")}, nil), first.Close(ended),
+			second.PublishAsync(ended, &client.Message{Payload: []byte("b")}, nil), c.Shutdown(ended))
+		if stored := storedJobs(t, cluster.Client()); err != nil || len(stored) != 2 {
+			t.Errorf("%d messages are stored: %v", len(stored), err)
+		}
+	})
+}
+
+func TestANilPointerAsAnErrorIsAFailure(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		backlog(t, c, &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 1)
+		var none *client.BatchError
+		if subscriber(t, c).Run(t.Context(), func(context.Context, *client.Message) error { return none }) == nil {
+			t.Error("Run has returned no error")
+		}
+	})
+}

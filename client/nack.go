@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -30,7 +31,7 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return call.NackError(err.Error())
+	return call.NackError(fmt.Sprint(err)) // unlike Error, it survives a nil pointer
 }
 
 // WithContinueOnError keeps Run and RunBatch going after the handler returns an error. They nack

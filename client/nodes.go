@@ -247,10 +247,14 @@ func (n *nodes) closeIdle() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, x := range n.known {
-		x.endpoint.CloseIdleConnections()
-		if x.frames != nil {
-			x.frames.CloseIdleConnections()
-		}
+		x.closeIdle()
+	}
+}
+
+func (x *node) closeIdle() {
+	x.endpoint.CloseIdleConnections()
+	if x.frames != nil {
+		x.frames.CloseIdleConnections()
 	}
 }
 
@@ -291,9 +295,7 @@ func (n *nodes) order(r session.Route) []*node {
 
 // failed notes that a node did not answer: others are asked first for a while.
 func (n *nodes) failed(x *node) {
-	if x.frames != nil {
-		x.frames.CloseIdleConnections() // each would have to fail by itself
-	}
+	x.closeIdle() // each connection would have to fail by itself
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	x.silentAt = time.Now()

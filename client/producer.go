@@ -344,7 +344,12 @@ const callbackGrace = 250 * time.Millisecond
 // Close flushes as long as ctx allows, and ends the producer. What has no
 // result by then fails with ErrClosed and may be stored all the same. If callbacks
 // are still running 250 ms later, Close returns before them. A second call waits for the first.
-func (p *Producer) Close(ctx context.Context) error { return p.close(ctx, callbackGrace) }
+// If ctx has already ended, it flushes for up to ten seconds.
+func (p *Producer) Close(ctx context.Context) error {
+	ctx, cancel := withTimeToFlush(ctx)
+	defer cancel()
+	return p.close(ctx, callbackGrace)
+}
 
 func (p *Producer) close(ctx context.Context, grace time.Duration) error {
 	p.mu.Lock()

@@ -246,7 +246,7 @@ func (m *producerModel) heal() {
 }
 
 func (m *producerModel) close() {
-	patience := rapid.SampledFrom([]time.Duration{0, time.Second, 2 * modelTimeout}).Draw(m.t, "patience")
+	patience := rapid.SampledFrom([]time.Duration{1, time.Second, 2 * modelTimeout}).Draw(m.t, "patience")
 	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
 	defer cancel()
 	began := time.Now()

@@ -27,8 +27,20 @@ func (c *Client) Close() {
 
 // Shutdown stops the client gracefully: first its running subscribers, as Subscriber.Shutdown does, and then its
 // producers, as Producer.Close does, so that the last handlers can still publish. It returns all errors joined.
-// A subscriber or producer that starts later fails with ErrClosed.
-func (c *Client) Shutdown(ctx context.Context) error { return c.shutdown(ctx, callbackGrace) }
+// A subscriber or producer that starts later fails with ErrClosed. If ctx has already ended, the limit is ten seconds.
+func (c *Client) Shutdown(ctx context.Context) error {
+	ctx, cancel := withTimeToFlush(ctx)
+	defer cancel()
+	return c.shutdown(ctx, callbackGrace)
+}
+
+// withTimeToFlush replaces a context that has ended, as that of a signal has when a deferred call runs.
+func withTimeToFlush(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+}
 
 func (c *Client) shutdown(ctx context.Context, grace time.Duration) error {
 	defer c.nodes.closeIdle()

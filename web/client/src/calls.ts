@@ -61,6 +61,7 @@ export class Calls {
   readonly #settledEarly = new Set<Call>();
   /** When `watch` wakes up by itself. */
   #nextCheck = Infinity;
+  #reportsLateAck = false;
 
   /** `onOverdue` follows the nack of a message that has exceeded `maxExtensionMs`. */
   constructor(member: Member, maxExtensionMs: number, onOverdue: (call: Call, error: TapedeckError) => void) {
@@ -98,6 +99,13 @@ export class Calls {
       last.set(call.lease.group, call);
     }
     return batch;
+  }
+
+  /** Tells of the first ack that a loop sends for a message which it has kept beyond the end of the member. */
+  reportIfClosed(call: Call): void {
+    if (!this.#reportsLateAck || call.isActive || call.state === "acked") return;
+    this.#reportsLateAck = false;
+    this.#member.reportException(fenced("the ack has no effect: ack before you leave the loop"));
   }
 
   /** In a batch, an ack waits for the earlier messages of its group. Those would otherwise come again without it. */
@@ -154,6 +162,7 @@ export class Calls {
 
   /** Aborts all open calls, because the member leaves. */
   dropAll(): void {
+    this.#reportsLateAck = true;
     for (const call of this.#open) {
       this.#end(call, "dropped");
       call.abort(closed());

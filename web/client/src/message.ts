@@ -134,6 +134,7 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): Encod
   if (message instanceof Message) message = { ...(message as object) };
   record("message", message);
   const payload = encodePayload(message);
+  if ("delayMs" in message || "at" in message) throw invalid("message", "has a due time; use schedule");
   checkFields(message, messageShape);
   const key = toBytes("key", message.key ?? "");
   const attributes = { ...record("attributes", message.attributes ?? {}) } as Record<string, string>;

@@ -4,7 +4,7 @@ import { Condition, within } from "./async.js";
 import { integer } from "./check.js";
 import { monotonicNow } from "./clock.js";
 import type { Connection } from "./connection.js";
-import { canceled, notSent, TapedeckError, withOutcome } from "./errors.js";
+import { canceled, invalid, notSent, TapedeckError, withOutcome } from "./errors.js";
 import { partitionFor } from "./hash.js";
 import { Identities, type Identity } from "./identity.js";
 import { checkSize, encodeMessage, type OutgoingMessage } from "./message.js";
@@ -115,7 +115,9 @@ export class Producer {
   }
 
   /** Queues a message and resolves once it is durable. It rejects with `THROTTLED` if the queue is full. */
-  async publish(message: OutgoingMessage): Promise<Published> {
+  async publish(message: OutgoingMessage, ...rest: unknown[]): Promise<Published> {
+    // `messages.map(publish)` passes an index.
+    if (unlessEvent(rest[0])) throw invalid("options", "belong in the message");
     if (this.#fatal) throw this.#fatal;
     if (this.#closed) throw new TapedeckError(Code.FailedPrecondition, "the producer is closed");
     if (this.#full()) {
@@ -158,9 +160,13 @@ export class Producer {
     if (flush.remaining > 0) throw canceled(signal, true);
   }
 
-  /** Refuses new messages and flushes the pending ones. If the signal aborts first, they and `close` reject. */
+  /**
+   * Refuses new messages and flushes the pending ones. If the signal aborts first, they and `close` reject.
+   * If it has already aborted, as that of a shutdown has, they get ten seconds.
+   */
   async close(options: { signal?: AbortSignal } = {}): Promise<void> {
-    const signal = signalOf("Producer.close", unlessEvent(options));
+    const given = signalOf("Producer.close", unlessEvent(options));
+    const signal = given?.aborted ? AbortSignal.timeout(10_000) : given;
     this.#closed = true;
     try {
       await this.flush({ signal });

@@ -52,6 +52,7 @@ export class Delivery extends Message {
 
   /** Queues an acknowledgment. `Subscriber.flush` waits for it. */
   ack(): void {
+    this.#calls.reportIfClosed(this.#call);
     this.#calls.ack(this.#call);
   }
 
@@ -354,7 +355,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
       this.#member.noteOutcome(unsettled(calls), false);
       this.#calls.settleBatch(calls, "ack");
     } catch (error) {
-      if (calls[0]!.abortReason) {
+      // A handler often passes the subscriber's own signal to its calls.
+      if (calls[0]!.abortReason ?? this.#options.signal?.aborted) {
         this.#calls.settleBatch(calls, "retry");
       } else {
         this.#member.noteOutcome(unsettled(calls), true);

@@ -293,3 +293,40 @@ test("a handler that returns an array of promises ends when all of them have", a
   await subscriber.runBatch((messages) => [...messages.map(failOnce), ...messages.map(work)], { batchSize: 1 });
   expect(events).toEqual(["start 1", "end 1", "start 2", "end 2"]);
 });
+
+test("a handler that fails with the subscriber's signal uses no attempt", async () => {
+  const { subscription } = await setUp(1);
+  const stop = new AbortController();
+  await client.subscribe(subscription, { signal: stop.signal }).run(() => {
+    stop.abort();
+    stop.signal.throwIfAborted();
+  });
+  expect((await firstDelivery(subscription)).attempt).toBe(1);
+});
+
+test("an ack after the loop is reported once", async () => {
+  const { subscription } = await setUp(2);
+  const errors: unknown[] = [];
+  const kept: Delivery[] = [];
+  for await (const message of client.subscribe(subscription, { onError: (error) => errors.push(error) })) {
+    if (kept.push(message) === 2) break;
+  }
+  for (const message of kept) message.ack();
+  await expect.poll(() => errors.map(String)).toEqual([expect.stringContaining("before you leave the loop")]);
+});
+
+test("publish refuses options and due times that it would ignore", async () => {
+  const { producer } = await setUp();
+  await expectRefusals([
+    [() => producer.publish({ payload: "a" }, untyped({ key: "k" })), /in the message/],
+    [() => producer.publish(untyped({ payload: "a", delayMs: 1000 })), /use schedule/],
+    [() => producer.publish(untyped({ payload: "a", at: new Date() })), /use schedule/],
+  ]);
+});
+
+test("a producer that is closed with an aborted signal still flushes", async () => {
+  const { producer, stored } = await setUp();
+  const published = producer.publish({ payload: "a" });
+  await Promise.all([published, producer.close({ signal: AbortSignal.abort() })]);
+  expect(await stored()).toHaveLength(1);
+});

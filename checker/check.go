@@ -45,6 +45,7 @@ func (j *judge) report() Report {
 		j.judgeSubscription(s)
 		j.judgeRecipients(s)
 	}
+	j.judgeDeadLetters()
 	j.judgeBirths()
 	j.judgeSeeks()
 	j.judgeExpiry()
@@ -95,6 +96,7 @@ type topic struct {
 	created   bool
 	kept      Moment // no message goes before it is this old; 0: not known
 	made      uint32 // partitions that it was made with; 0: not known
+	certain   uint32 // partitions that a successful creation gave it
 	most      uint32 // partitions that anybody spoke of
 	compacted bool
 	redriven  []map[uint64]int // for each subscription whose dead letters may return: their count by payload
@@ -118,8 +120,7 @@ type payloadKey struct {
 type sent struct {
 	payload   uint64
 	firstCall Moment // of the attempts that may have happened; Open: all were refused
-	producer  model.ProducerID
-	epoch     model.Epoch
+	writer    writer
 	sequence  model.Sequence
 	op        int32 // first attempt
 	key       int32 // interned; 0: keyless
@@ -166,7 +167,7 @@ func (j *judge) fail(name string, ops []int32, format string, args ...any) {
 	if v.Result == Failed {
 		return
 	}
-	v.Result, v.Detail, v.Ops = Failed, fmt.Sprintf(format, args...), nil
+	v.Result, v.Detail, v.Ops = Failed, detail(format, args...), nil
 	for _, op := range ops {
 		if op != noOp {
 			v.Ops = append(v.Ops, int(op))
@@ -178,7 +179,7 @@ func (j *judge) fail(name string, ops []int32, format string, args ...any) {
 func (j *judge) undecided(name string, format string, args ...any) {
 	v := &j.verdicts[j.byName[name]]
 	if v.Result == OK {
-		v.Result, v.Detail = Undecided, fmt.Sprintf(format, args...)
+		v.Result, v.Detail = Undecided, detail(format, args...)
 	}
 }
 
@@ -225,6 +226,7 @@ func (j *judge) index() {
 	j.readFinal()
 	j.findSingleAcks()
 	j.readOps()
+	j.readSubscribed()
 	j.readRedrives()
 	for _, p := range j.parts {
 		p.sortOffsets()
@@ -253,7 +255,7 @@ func (j *judge) readPublishes() {
 			_, t := j.topic(op.Delete.Topic)
 			t.deleted = true
 		case op.Create != nil && op.Create.Topic != "":
-			j.readKept(op.Create)
+			j.readKept(op)
 		case op.Publish != nil:
 			j.readPublish(int32(i), op)
 		}
@@ -273,10 +275,10 @@ func (j *judge) readPublish(i int32, op *Op) {
 			at = int32(len(j.sent))
 			j.sentIndex[key] = at
 			j.sent = append(j.sent, sent{firstCall: Open, op: i, key: j.intern(m.Key), tag: j.intern(m.Tag),
-				producer: p.Producer, epoch: p.Epoch, sequence: sequence, payload: m.Payload, tombstone: m.Tombstone})
+				writer: p.writer(), sequence: sequence, payload: m.Payload, tombstone: m.Tombstone})
 		}
 		s := &j.sent[at]
-		if s.producer != p.Producer || s.epoch != p.Epoch || s.sequence != sequence {
+		if s.writer != p.writer() || s.sequence != sequence {
 			s.mixed = true
 		}
 		if op.maybe() {
@@ -321,13 +323,15 @@ func (j *judge) readFinal() {
 				j.fail(Inconsistent, nil, "%s: the final log has offset %d twice", p.name, m.Offset)
 				continue
 			}
-			*s = slot{offset: m.Offset, payload: m.Payload, appended: m.AppendTime, producer: m.Producer,
-				epoch: m.Epoch, sequence: m.Sequence, known: Open, ackBy: Open, op: noOp, ackOp: noOp,
+			*s = slot{offset: m.Offset, payload: m.Payload, appended: m.AppendTime, writer: m.writer(),
+				sequence: m.Sequence, known: Open, ackBy: Open, op: noOp, ackOp: noOp,
 				only: j.intern(m.Only), there: true, inFinal: true}
 			j.countCopy(p, s)
 		}
-		if len(f.Messages) > 0 {
-			p.final.Messages = f.Messages
+		if len(p.final.Messages) == 0 {
+			p.final.Messages = slices.Clip(f.Messages) // so that appending leaves the caller's array alone
+		} else {
+			p.final.Messages = append(p.final.Messages, f.Messages...)
 		}
 	}
 	for _, p := range j.parts {
@@ -420,7 +424,7 @@ func (j *judge) readOps() {
 func (j *judge) readPublished(i int32, op *Op) {
 	pub := op.Publish
 	p := j.part(pub.Topic, pub.Partition)
-	if pub.Duplicate && pub.Producer != 0 {
+	if pub.Duplicate && pub.writer().exists {
 		p.retries = append(p.retries, i)
 	}
 	for n := range pub.Messages {

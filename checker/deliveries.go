@@ -54,7 +54,7 @@ func (j *judge) judgeCursor(s *sub, sp *subPart, e *epoch) {
 			high, op = t.low, t.op
 		}
 	}
-	if e.lastTold {
+	if e.lastTold && !sp.unmentioned {
 		if j.checked(CursorBack); e.last < high {
 			j.fail(CursorBack, []int32{op}, "%s of %s: the cursor was %d, the final one is %d",
 				sp.log.name, s.name, high, e.last)
@@ -295,31 +295,16 @@ func (f firsts) other(k int, member int32) *subEvent {
 // judgeUnseen: of a drained subscription every message at and above the last
 // seek was delivered at least once since.
 func (j *judge) judgeUnseen(s *sub, sp *subPart, e *epoch) {
-	log := sp.log
-	if !j.final.Drained || s.mayBeGone() || log.topic.deleted || s.vague() || sp.wild != Open {
+	if !s.drained || s.vague() || sp.wild != Open {
 		return
 	}
-	if log.final == nil {
-		j.undecided(UnseenMessage, "%s: the history has no final log", log.name)
+	if sp.log.final == nil {
+		j.undecided(UnseenMessage, "%s: the history has no final log", sp.log.name)
 		return
 	}
-	if j.checked(UnseenMessage); e.lastTold && max(e.last, log.final.LogStart) < log.final.HighWatermark {
-		j.fail(UnseenMessage, nil, "%s of %s: marked as drained, but the cursor is %d and the high watermark %d",
-			log.name, s.name, e.last, log.final.HighWatermark)
-	}
-	from, known := e.base, e.known
-	if !known {
-		for i := range e.events {
-			if ev := &e.events[i]; ev.kind == eventPull && (!known || ev.low < from) {
-				from, known = ev.low, true
-			}
-		}
-	}
-	from = max(from, log.final.LogStart)
-	if !known || from >= log.final.HighWatermark {
-		return
-	}
-	j.findUnseen(s, sp, e, from)
+	j.checked(UnseenMessage)
+	j.judgeDrainedCursor(UnseenMessage, s, sp, e)
+	j.findUnseen(s, sp, e, j.firstDue(UnseenMessage, s, sp, e))
 }
 
 // findUnseen merges the ranges that reached someone and looks for holes in

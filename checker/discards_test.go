@@ -19,6 +19,8 @@ func TestADiscardNeedsACauseAndACount(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := work(false)
 			b.h.Ops[1].Create.DeadLetters, b.h.Ops[1].Create.Discards = "", c.discards
+			b.give(span{900, 910}, "m1", 8, 0, 4, 1)
+			b.give(span{920, 930}, "m1", 9, 5, 10, 1)
 			for attempt := uint32(1); attempt <= c.deliveries; attempt++ {
 				at := Moment(attempt) * 1000
 				b.give(span{at, at + 10}, "m1", uint64(attempt), 4, 5, attempt)

@@ -49,7 +49,7 @@ func jsonFields(t reflect.Type, seen map[reflect.Type]bool) map[string]bool {
 	seen[t] = true
 	for i := range t.NumField() {
 		f := t.Field(i)
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
 			names[name] = true
 		}
 		for name := range jsonFields(f.Type, seen) {

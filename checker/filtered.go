@@ -56,6 +56,9 @@ func (j *judge) wantedFrom(s *sub, sp *subPart, from, to model.Offset) model.Off
 // wasCursor says whether deliveries may have begun where they did: the cursor was
 // there, or below it with nothing known to be wanted in between.
 func (j *judge) wasCursor(s *sub, sp *subPart, d *delivery, ev *subEvent) bool {
+	if s.vague() { // the filter may have left out everything between the cursor and this delivery
+		return true
+	}
 	for o := ev.low; ; o-- {
 		if o <= d.start || d.cursorAt(o, ev.by) {
 			return true // at or below the final start: retention may have moved it there

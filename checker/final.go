@@ -8,7 +8,7 @@ type Final struct {
 	Logs          []FinalLog
 	Subscriptions []FinalSubscription
 	// Drained says that every subscription was pulled and acked to its end, so
-	// that a message never delivered counts as unseen.
+	// that a message never delivered counts as unseen, even if its subscription was never pulled.
 	Drained bool
 	// Faults are notes for a picture: what broke and was mended. Nobody judges them.
 	Faults []Annotation
@@ -28,10 +28,11 @@ type LogMessage struct {
 	Offset     model.Offset `json:"offset"`
 	Payload    uint64       `json:"payload"`
 	AppendTime model.Wall   `json:"append_time,omitempty"` // 0: not told
-	// Producer, epoch and sequence as stored; producer 0: none or not told.
-	Producer model.ProducerID `json:"producer,omitempty"`
-	Epoch    model.Epoch      `json:"epoch,omitempty"`
-	Sequence model.Sequence   `json:"sequence,omitempty"`
+	// Producer, epoch and sequence as stored. Producer 0 means none or not told, unless HasProducer is set.
+	Producer    model.ProducerID `json:"producer,omitempty"`
+	HasProducer bool             `json:"-"`
+	Epoch       model.Epoch      `json:"epoch,omitempty"`
+	Sequence    model.Sequence   `json:"sequence,omitempty"`
 	// Redriven says that the message is the copy of a dead letter, and so neither a duplicate nor a phantom write.
 	Redriven bool `json:"redriven,omitempty"`
 	// Only names the one subscription for which a redrive republished the message; empty: it is for all.

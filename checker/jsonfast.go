@@ -18,6 +18,8 @@ type fast struct {
 	bad   bool
 	names map[string]string // strings seen before: most of a history repeats a few
 
+	absent []string // the paths of the expected fields that the line lacks
+
 	published []Published // lists being read, before they are copied to their size
 	read      []Message
 	stored    []LogMessage
@@ -26,12 +28,19 @@ type fast struct {
 // maxNames bounds the strings kept for reuse.
 const maxNames = 1 << 16
 
+func (f *fast) start(text []byte) {
+	f.text = text
+	f.at = 0
+	f.bad = false
+	f.absent = f.absent[:0]
+}
+
 // operation reads a whole line as an operation; false: encoding/json must.
 func (f *fast) operation(text []byte, op *Op) bool {
-	f.text, f.at, f.bad = text, 0, false
+	f.start(text)
 	*op = Op{Return: Open}
 	kinds := 0
-	f.object(func(key []byte) {
+	f.object(lineFields, func(key []byte) {
 		switch string(key) {
 		case "client":
 			op.Client = ClientID(f.number(math.MaxUint32))
@@ -70,15 +79,15 @@ func (f *fast) operation(text []byte, op *Op) bool {
 
 // log reads a whole line as a piece of a final log.
 func (f *fast) log(text []byte, l *FinalLog) bool {
-	f.text, f.at, f.bad = text, 0, false
+	f.start(text)
 	*l = FinalLog{}
 	there := 0
-	f.object(func(key []byte) {
+	f.object(fieldSet{}, func(key []byte) {
 		if there++; string(key) != "log" {
 			f.bad = true
 			return
 		}
-		f.object(func(key []byte) {
+		f.object(logFields, func(key []byte) {
 			switch string(key) {
 			case "topic":
 				l.Topic = f.string()
@@ -106,7 +115,7 @@ func (f *fast) log(text []byte, l *FinalLog) bool {
 }
 
 func (f *fast) logMessage(m *LogMessage) {
-	f.object(func(key []byte) {
+	f.object(logMessageFields, func(key []byte) {
 		switch string(key) {
 		case "offset":
 			m.Offset = model.Offset(f.number(math.MaxUint64))
@@ -116,6 +125,7 @@ func (f *fast) logMessage(m *LogMessage) {
 			m.AppendTime = model.Wall(f.number(math.MaxInt64))
 		case "producer":
 			m.Producer = model.ProducerID(f.number(math.MaxUint64))
+			m.HasProducer = m.Producer == 0
 		case "epoch":
 			m.Epoch = model.Epoch(f.number(math.MaxUint64))
 		case "sequence":
@@ -127,7 +137,7 @@ func (f *fast) logMessage(m *LogMessage) {
 }
 
 func (f *fast) publish(p *Publish) {
-	f.object(func(key []byte) {
+	f.object(publishFields, func(key []byte) {
 		switch string(key) {
 		case "topic":
 			p.Topic = f.string()
@@ -137,6 +147,7 @@ func (f *fast) publish(p *Publish) {
 			p.AnyPartition = f.truth()
 		case "producer":
 			p.Producer = model.ProducerID(f.number(math.MaxUint64))
+			p.HasProducer = p.Producer == 0
 		case "epoch":
 			p.Epoch = model.Epoch(f.number(math.MaxUint64))
 		case "sequence":
@@ -146,7 +157,7 @@ func (f *fast) publish(p *Publish) {
 			f.published = f.published[:0]
 			f.list(func() {
 				var m Published
-				f.object(func(key []byte) {
+				f.object(publishedFields, func(key []byte) {
 					switch string(key) {
 					case "key":
 						m.Key = f.string()
@@ -172,7 +183,7 @@ func (f *fast) publish(p *Publish) {
 }
 
 func (f *fast) fetch(q *Fetch) {
-	f.object(func(key []byte) {
+	f.object(fetchFields, func(key []byte) {
 		switch string(key) {
 		case "topic":
 			q.Topic = f.string()
@@ -181,7 +192,7 @@ func (f *fast) fetch(q *Fetch) {
 		case "offset":
 			q.Offset = model.Offset(f.number(math.MaxUint64))
 		case "messages":
-			q.Messages = f.messages(q.Messages)
+			q.Messages = f.messages(fetchedFields, q.Messages)
 		case "high_watermark":
 			q.HighWatermark = model.Offset(f.number(math.MaxUint64))
 		case "log_start":
@@ -195,7 +206,7 @@ func (f *fast) fetch(q *Fetch) {
 }
 
 func (f *fast) pull(p *Pull) {
-	f.object(func(key []byte) {
+	f.object(pullFields, func(key []byte) {
 		switch string(key) {
 		case "subscription":
 			p.Subscription = f.string()
@@ -208,7 +219,7 @@ func (f *fast) pull(p *Pull) {
 		case "delivery":
 			p.Delivery = f.number(math.MaxUint64)
 		case "messages":
-			p.Messages = f.messages(p.Messages)
+			p.Messages = f.messages(pulledFields, p.Messages)
 		default: // skipped is rare
 			f.bad = true
 		}
@@ -216,7 +227,7 @@ func (f *fast) pull(p *Pull) {
 }
 
 func (f *fast) ack(a *Ack) {
-	f.object(func(key []byte) {
+	f.object(ackFields, func(key []byte) {
 		switch string(key) {
 		case "subscription":
 			a.Subscription = f.string()
@@ -243,12 +254,12 @@ func (f *fast) ack(a *Ack) {
 }
 
 // messages reads a list of messages; it is given up on when there is one already.
-func (f *fast) messages(before []Message) []Message {
+func (f *fast) messages(expected fieldSet, before []Message) []Message {
 	f.bad = f.bad || before != nil
 	f.read = f.read[:0]
 	f.list(func() {
 		var m Message
-		f.object(func(key []byte) {
+		f.object(expected, func(key []byte) {
 			switch string(key) {
 			case "partition":
 				m.Partition = model.Partition(f.number(math.MaxUint32))
@@ -297,25 +308,31 @@ func (f *fast) end() bool { return f.space() == 0 && f.at == len(f.text) && !f.b
 // object hands each field's name over; the callee reads its value. Of a plain
 // field given twice the last one counts, as with encoding/json; lists and objects
 // given twice are given up on.
-func (f *fast) object(field func(key []byte)) {
+func (f *fast) object(expected fieldSet, field func(key []byte)) {
+	var seen uint // bit i: the object has expected.names[i]
 	f.take('{')
-	if f.space() == '}' {
-		f.at++
-		return
-	}
-	for !f.bad {
+	for more := f.space() != '}'; more; {
 		key := f.raw()
 		f.take(':')
 		if f.bad {
 			return
 		}
-		field(key)
-		if f.space() == ',' {
-			f.at++
-			continue
+		for i, name := range expected.names {
+			if string(key) == name {
+				seen |= 1 << i
+			}
 		}
-		f.take('}')
-		return
+		field(key)
+		more = f.space() == ','
+		if more {
+			f.at++
+		}
+	}
+	f.take('}')
+	for i, path := range expected.paths {
+		if seen&(1<<i) == 0 {
+			f.absent = append(f.absent, path)
+		}
 	}
 }
 

@@ -2,19 +2,11 @@ package checker
 
 import (
 	"bytes"
-	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 )
-
-// slowly reads a line as encoding/json does.
-func slowly(text []byte) (l line, err error) {
-	l = line{Op: Op{Return: Open}}
-	err = json.Unmarshal(text, &l)
-	return l, err
-}
 
 // sameAsJSON holds what the fast reader makes of a line to what encoding/json does,
 // and says whether it was fast.
@@ -23,11 +15,11 @@ func sameAsJSON(t *testing.T, f *fast, text []byte) bool {
 	var op Op
 	var log FinalLog
 	isOp := f.operation(text, &op)
-	isLog := f.log(text, &log)
+	isLog := !isOp && f.log(text, &log)
 	if !isOp && !isLog {
 		return false
 	}
-	l, err := slowly(text)
+	l, absent, err := parseGeneral(text)
 	switch {
 	case err != nil:
 		t.Errorf("%s is read, although %v", text, err)
@@ -35,6 +27,8 @@ func sameAsJSON(t *testing.T, f *fast, text []byte) bool {
 		t.Errorf("%s is read as %+v, not %+v", text, op, l.Op)
 	case isLog && (l.Log == nil || !reflect.DeepEqual(*l.Log, log)):
 		t.Errorf("%s is read as %+v, not %+v", text, log, l.Log)
+	case !slices.Equal(slices.Sorted(slices.Values(f.absent)), slices.Sorted(slices.Values(absent))):
+		t.Errorf("%s lacks %q, not %q", text, absent, f.absent)
 	}
 	return true
 }

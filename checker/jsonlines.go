@@ -36,7 +36,7 @@ type finalLine struct {
 }
 
 // Read reads a history file: operations, then the final state. Errors name the
-// line. What it returns has been validated.
+// line. What it returns has been validated, and has every field that a verdict needs.
 func Read(r io.Reader) (*History, Final, error) {
 	return ReadChecked(r, nil)
 }
@@ -64,6 +64,7 @@ func read(r io.Reader, h *History, final *Final, check LineCheck) (int64, error)
 	var n int64
 	var long []byte
 	f := &fast{names: map[string]string{}}
+	required := newRequiredFields()
 	for number := 1; ; number++ {
 		text, err := readLine(buffered, &long)
 		n += int64(len(text))
@@ -71,9 +72,11 @@ func read(r io.Reader, h *History, final *Final, check LineCheck) (int64, error)
 			return n, fmt.Errorf("history line %d: %w", number, err)
 		}
 		if len(bytes.TrimSpace(text)) > 0 {
-			if err := readOne(f, text, h, final, check); err != nil {
+			l, err := readOne(f, text, h, final, check)
+			if err != nil {
 				return n, fmt.Errorf("history line %d: %w", number, err)
 			}
+			required.add(number, l)
 		}
 		if err != nil {
 			break
@@ -82,7 +85,7 @@ func read(r io.Reader, h *History, final *Final, check LineCheck) (int64, error)
 	if err := h.Validate(); err != nil {
 		return n, fmt.Errorf("history: %w", err)
 	}
-	return n, nil
+	return n, required.err()
 }
 
 // readLine returns the next line, its end included; it is good until the next call.
@@ -102,19 +105,42 @@ func readLine(r *bufio.Reader, long *[]byte) ([]byte, error) {
 	return *long, err
 }
 
-func readOne(f *fast, text []byte, h *History, final *Final, check LineCheck) (err error) {
-	n := len(h.Ops)
-	known := readFast(f, text, h, final) // the fast parser accepts no unknown field
-	if !known {
-		err = readGeneral(text, h, final)
-	}
+// parsed is what a line added to a history. It is valid until the next line is read.
+type parsed struct {
+	op     *Op       // nil for a line of the final state
+	log    *FinalLog // nil for any other line
+	absent []string  // the paths of the expected fields that it lacks
+}
+
+func (l parsed) kind() string {
 	switch {
-	case err != nil || check == nil:
-		return err
-	case len(h.Ops) > n:
-		return check(text, &h.Ops[n], known)
+	case l.op != nil:
+		return l.op.Kind()
+	case l.log != nil:
+		return "log"
 	}
-	return check(text, nil, known)
+	return "cursors" // the other lines have no expected fields
+}
+
+func readOne(f *fast, text []byte, h *History, final *Final, check LineCheck) (l parsed, err error) {
+	ops, logs := len(h.Ops), len(final.Logs)
+	known := readFast(f, text, h, final) // the fast parser accepts no unknown field
+	l.absent = f.absent
+	if !known {
+		if l.absent, err = readGeneral(text, h, final); err != nil {
+			return l, err
+		}
+	}
+	if len(h.Ops) > ops {
+		l.op = &h.Ops[ops]
+	}
+	if len(final.Logs) > logs {
+		l.log = &final.Logs[logs]
+	}
+	if check != nil {
+		err = check(text, l.op, known)
+	}
+	return l, err
 }
 
 func readFast(f *fast, text []byte, h *History, final *Final) bool {
@@ -133,11 +159,32 @@ func readFast(f *fast, text []byte, h *History, final *Final) bool {
 	return false
 }
 
-func readGeneral(text []byte, h *History, final *Final) error {
-	l := line{Op: Op{Return: Open}}
+// parseGeneral parses any line, and lists the expected fields that it lacks.
+func parseGeneral(text []byte) (l line, absent []string, err error) {
+	l = line{Op: Op{Return: Open}}
 	if err := json.Unmarshal(text, &l); err != nil {
-		return explainType(err)
+		return l, nil, explainType(err)
 	}
+	// A struct cannot tell a missing field from zero. Numbers stay text, since an ignored one may not fit a float.
+	var fields any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(&fields); err != nil {
+		return l, nil, err
+	}
+	l.markProducerZero(fields)
+	return l, absentFields(fields, l.Kind() != ""), nil
+}
+
+func readGeneral(text []byte, h *History, final *Final) (absent []string, err error) {
+	l, absent, err := parseGeneral(text)
+	if err != nil {
+		return nil, err
+	}
+	return absent, l.addTo(h, final)
+}
+
+func (l *line) addTo(h *History, final *Final) error {
 	isOp, pieces := l.Kind() != "", 0
 	for _, there := range [...]bool{l.Log != nil, l.Cursors != nil, l.Drained != nil, l.Fault != nil} {
 		if there {

@@ -106,6 +106,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Add([]byte(`{"call":1,"outcome":"unknown","publish":{"topic":"t","any_partition":true,"messages":[{}]}}`))
 	f.Add([]byte(`{"log":{"topic":"t","high_watermark":9,"messages":[{"offset":18446744073709551615}]}}`))
+	f.Add([]byte(`{"call":1,"return":2,"outcome":"ok","leave":{},"ack":{},"ACK":null,"log":{},"LOG":null}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, final, err := Read(bytes.NewReader(data))
 		if err != nil {

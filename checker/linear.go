@@ -100,7 +100,7 @@ func (r LinearReport) Verdict() Verdict {
 			v.Count++
 		}
 		if o.Result != OK && worse(v.Result, o.Result) != v.Result {
-			v.Result, v.Detail = o.Result, o.Name+": "+o.Detail
+			v.Result, v.Detail = o.Result, detail("%s: %s", o.Name, o.Detail)
 		}
 	}
 	return v

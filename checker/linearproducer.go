@@ -130,7 +130,7 @@ func (j *judge) producings(p *part) (list []*producing, holes bool) {
 		s := &p.list[i]
 		who, sequence, op := j.identity(p, s)
 		m := j.lookup(p.topicID, s.payload)
-		if who.producer == 0 {
+		if !who.exists {
 			holes = holes || m == nil || m.mixed
 			continue
 		}

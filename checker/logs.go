@@ -14,7 +14,7 @@ type part struct {
 	topic   *topic
 	number  model.Partition
 	name    string    // topic/number
-	final   *FinalLog // nil: not told; merged from its lines, Messages being the last line's
+	final   *FinalLog // nil: not told; merged from its lines
 
 	slots map[model.Offset]int32 // into list
 	list  []slot                 // by offset once sortOffsets ran; slots is gone then
@@ -35,8 +35,7 @@ type slot struct {
 	appended model.Wall // 0: not told
 	known    Moment     // by when some answer had told of it
 	ackBy    Moment     // by when its publisher was told; Open: never
-	producer model.ProducerID
-	epoch    model.Epoch
+	writer   writer
 	sequence model.Sequence
 	op       int32 // first to tell
 	ackOp    int32
@@ -203,26 +202,21 @@ func (j *judge) judgeHomes() {
 	}
 }
 
-type producerEpoch struct {
-	producer model.ProducerID
-	epoch    model.Epoch
-}
-
-// identity is who wrote a slot, as stored or as sent; producer 0: not known.
-func (j *judge) identity(p *part, s *slot) (producerEpoch, model.Sequence, int32) {
+// identity is who wrote a slot, as stored or as sent; the zero writer if that is not known.
+func (j *judge) identity(p *part, s *slot) (writer, model.Sequence, int32) {
 	m := j.lookup(p.topicID, s.payload)
 	op := s.op
 	if m != nil {
 		op = m.op
 	}
-	if s.producer != 0 {
-		return producerEpoch{s.producer, s.epoch}, s.sequence, op
+	if s.writer.exists {
+		return s.writer, s.sequence, op
 	}
 	mayBeRepublished := s.ackOp == noOp && p.topic.republished(s.payload) > 0
 	if m == nil || m.mixed || mayBeRepublished {
-		return producerEpoch{}, 0, op
+		return writer{}, 0, op
 	}
-	return producerEpoch{m.producer, m.epoch}, m.sequence, op
+	return m.writer, m.sequence, op
 }
 
 // judgeProducers: along the log a producer's epochs never fall, and within one
@@ -233,13 +227,13 @@ func (j *judge) judgeProducers(p *part) {
 		offset   model.Offset
 		op       int32
 	}
-	highest := map[producerEpoch]last{}
+	highest := map[writer]last{}
 	epochs := map[model.ProducerID]model.Epoch{}
-	var used map[producerEpoch]map[model.Sequence]bool
+	var used map[writer]map[model.Sequence]bool
 	for i := range p.list {
 		s := &p.list[i]
 		who, sequence, op := j.identity(p, s)
-		if who.producer == 0 {
+		if !who.exists {
 			continue
 		}
 		if j.checked(FencedProducer); who.epoch < epochs[who.producer] {
@@ -269,8 +263,8 @@ func (j *judge) judgeProducers(p *part) {
 
 // firstUses lists the sequences that the log holds more than once. Built only
 // when a sequence fell, to tell a duplicate from a reordering.
-func (j *judge) firstUses(p *part) map[producerEpoch]map[model.Sequence]bool {
-	uses := map[producerEpoch]map[model.Sequence]bool{}
+func (j *judge) firstUses(p *part) map[writer]map[model.Sequence]bool {
+	uses := map[writer]map[model.Sequence]bool{}
 	for i := range p.list {
 		who, sequence, _ := j.identity(p, &p.list[i])
 		if uses[who] == nil {
@@ -412,7 +406,7 @@ func (j *judge) judgeFences() {
 	}
 	for i := range j.h.Ops {
 		op := &j.h.Ops[i]
-		if op.Publish == nil || !op.done() || op.Publish.Producer == 0 || op.Publish.Duplicate {
+		if op.Publish == nil || !op.done() || !op.Publish.writer().exists || op.Publish.Duplicate {
 			continue
 		}
 		pub := op.Publish

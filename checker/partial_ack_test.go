@@ -21,6 +21,7 @@ func TestRefusedAckThatMovesTheCursor(t *testing.T) {
 		b.give(span{1000, 1010}, "m1", 1, 0, 10, 1)
 		ack := b.ackOne(span{1020, 1030}, "m1", c.offsets...)
 		ack.Outcome, ack.Reason = OutcomeRefused, c.reason
+		b.grave()
 		b.done(1040, 0)
 
 		failed := false

@@ -43,11 +43,15 @@ func (t *topic) republished(payload uint64) int32 {
 
 // allowedCopies returns at how many offsets a message may be.
 func (j *judge) allowedCopies(p *part, m *sent) int32 {
-	allowed := m.attempts
-	if m.producer != 0 && !m.mixed {
-		allowed = min(allowed, 1)
+	return m.allowedOriginals() + p.topic.republished(m.payload)
+}
+
+// allowedOriginals returns how often its publishers may have stored a message.
+func (m *sent) allowedOriginals() int32 {
+	if m.writer.exists && !m.mixed {
+		return min(m.attempts, 1)
 	}
-	return allowed + p.topic.republished(m.payload)
+	return m.attempts
 }
 
 // forOther reports whether an offset holds a copy that is meant only for another subscription.

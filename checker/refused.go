@@ -25,7 +25,7 @@ func (j *judge) judgeRefusals() {
 	acked := map[sequenced][]int32{}
 	for i := range j.h.Ops {
 		op := &j.h.Ops[i]
-		if p := op.Publish; p == nil || p.Producer == 0 || p.AnyPartition {
+		if p := op.Publish; p == nil || !p.writer().exists || p.AnyPartition {
 			continue
 		}
 		switch {

@@ -3,6 +3,8 @@ package checker
 import (
 	"fmt"
 	"strings"
+
+	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // Result of one verdict.
@@ -26,6 +28,11 @@ type Verdict struct {
 	Count   int    // how many of them failed
 	Detail  string // the first failure, or what is missing for a decision
 	Ops     []int  // numbers of the operations in the first failure
+}
+
+// detail formats a verdict's detail. The names in it come from the history, and must not command a terminal.
+func detail(format string, args ...any) string {
+	return errtext.Escape(fmt.Sprintf(format, args...), "")
 }
 
 // Names of verdicts, by what went wrong.
@@ -70,8 +77,8 @@ const (
 )
 
 // claims are the promises of the report's line, in order, each with the
-// verdicts that bear on it. A claim without a case to judge is left out, except
-// the first three. So is any claim whose verdicts are all missing from the report.
+// verdicts that bear on it. A claim without a case to judge is left out, except that one
+// stored message is evidence for the first three. So is any claim whose verdicts are all missing from the report.
 var claims = []struct {
 	name, ok string
 	verdicts []string
@@ -107,7 +114,8 @@ func (r Report) Get(name string) (Verdict, bool) {
 	return Verdict{}, false
 }
 
-// Result is the worst: Failed before Undecided before OK.
+// Result is the worst: Failed before Undecided before OK. A verdict without a case, such as that on seeks in
+// a history without a seek, is OK with Checked 0.
 func (r Report) Result() Result {
 	worst := OK
 	for _, v := range r.Verdicts {
@@ -139,6 +147,7 @@ func (r Report) Failures() []Verdict {
 // "durable FAILED (lost write 3) · ordered ok · no duplicates".
 func (r Report) Line() string {
 	var parts []string
+	sawMessage := r.SawMessage()
 	for i, c := range claims {
 		result, checked, missing := OK, 0, 0
 		var failed []string
@@ -159,7 +168,7 @@ func (r Report) Line() string {
 			parts = append(parts, c.name+" FAILED ("+strings.Join(failed, ", ")+")")
 		case result == Undecided:
 			parts = append(parts, c.name+" undecided")
-		case missing == len(c.verdicts) || (checked == 0 && i >= 3):
+		case missing == len(c.verdicts) || (checked == 0 && (i >= 3 || !sawMessage)):
 		case missing > 0:
 			parts = append(parts, c.name+" partly checked")
 		default:
@@ -170,6 +179,13 @@ func (r Report) Line() string {
 		return "nothing was checked"
 	}
 	return strings.Join(parts, " · ")
+}
+
+// SawMessage reports whether a response or a final log had a message. If not, OK says nothing about messages.
+func (r Report) SawMessage() bool {
+	answered, _ := r.Get(Inconsistent)
+	stored, _ := r.Get(Gap)
+	return answered.Checked+stored.Checked > 0
 }
 
 // String lists the line and each verdict that is not OK, with its detail.

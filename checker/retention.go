@@ -18,8 +18,12 @@ type begun struct {
 
 // readKept learns how long a topic keeps its messages: of several creations and
 // changes the shortest time.
-func (j *judge) readKept(c *Create) {
+func (j *judge) readKept(op *Op) {
+	c := op.Create
 	_, t := j.topic(c.Topic)
+	if op.done() {
+		t.certain = max(t.certain, c.Partitions)
+	}
 	t.compacted = t.compacted || c.Compacted
 	if !t.created || c.Kept < t.kept {
 		t.kept = c.Kept

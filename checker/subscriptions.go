@@ -22,6 +22,11 @@ type sub struct {
 	// wild is the first call of a seek of unknown outcome to all partitions.
 	wild Moment
 
+	// existedBy is a moment by which it is known to have existed; Open if only the final state shows it.
+	existedBy Moment
+	exists    bool // a response or the final state shows it
+	drained   bool // the history claims that it was consumed to the end
+
 	discarded uint64 // messages that only a discard explains
 }
 
@@ -49,6 +54,8 @@ type subPart struct {
 	refused []int32    // acks that were refused, in order of calls
 	nacked  bool       // deliveries may have gone back for a nack
 	given   map[pullKey]model.Offset
+
+	unmentioned bool // by any operation of the subscription
 
 	gifts   []gift // of a subscription judged message by message, in order of calls
 	singles []single
@@ -108,7 +115,7 @@ func (j *judge) sub(name string) *sub {
 	s := j.subIndex[name]
 	if s == nil {
 		s = &sub{name: name, topic: topicOf(name), index: map[model.Partition]*subPart{},
-			owners: map[ownerKey]owner{}, wild: Open}
+			owners: map[ownerKey]owner{}, wild: Open, existedBy: Open}
 		j.subIndex[name] = s
 		j.subs = append(j.subs, s)
 	}
@@ -204,7 +211,13 @@ func (j *judge) readRun(s *sub, i int32, op *Op, member int32, first Message, en
 	if !there {
 		s.owners[key] = owner{member, i}
 	}
-	if j.checked(TwoOwners); there && held.member != member {
+	j.checked(TwoOwners)
+	switch {
+	case !there || held.member == member:
+	case p.Generation == 0:
+		j.undecided(TwoOwners, `%s of %s: two members got messages, and their pulls lack "generation"`,
+			sp.log.name, s.name)
+	default:
 		j.fail(TwoOwners, []int32{held.op, i}, "%s of %s: delivered to two members in generation %d",
 			sp.log.name, s.name, p.Generation)
 	}

@@ -58,6 +58,11 @@ func (c *checkCommand) Run(out *output) error {
 	if report.Result() == checker.OK && !slices.ContainsFunc(report.Verdicts, applies) {
 		return fmt.Errorf("%s: no check applies to any of its operations; see docs/reference/histories.md", c.File)
 	}
+	isAboutMessages := func(op checker.Op) bool { return op.Publish != nil || op.Fetch != nil || op.Pull != nil }
+	if !report.SawMessage() && slices.ContainsFunc(history.Ops, isAboutMessages) {
+		report.Verdicts = append(report.Verdicts, checker.Verdict{Name: checker.BadHistory, Result: checker.Undecided,
+			Detail: "no response and no final log has a message"})
+	}
 	printReport(out, history, report)
 	fmt.Fprintf(out, "cost      %d operations; read in %.1f s, judged in %.1f s (%.1f core-seconds in all); "+
 		"%d MB of memory at most\n",

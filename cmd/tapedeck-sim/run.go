@@ -11,6 +11,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/checker"
 	commandline "github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/internal/errtext"
 	"github.com/tapedeck/tapedeck/internal/testkit/viewer"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -134,7 +135,7 @@ func printOperations(out *output, r sim.Result) {
 // printOperation shows call i, as a history file has it on line i+1.
 func printOperation(out *output, h *checker.History, i int) {
 	if b, err := json.Marshal(&h.Ops[i]); err == nil {
-		fmt.Fprintf(out, "call      %d %s\n", i, b)
+		fmt.Fprintf(out, "call      %d %s\n", i, errtext.Escape(string(b), ""))
 	}
 }
 

@@ -29,48 +29,58 @@ func (j *judge) deadLetters(s *sub) map[uint64]int {
 type letterSource struct {
 	*sub
 	seeks      int
-	deliveries map[uint64]map[uint64]bool // by payload
+	deliveries map[uint64][]int // by payload: how often each message with it was delivered
 	rejected   map[uint64]bool
 }
 
 func (j *judge) newLetterSource(s *sub) letterSource {
-	source := letterSource{sub: s, deliveries: map[uint64]map[uint64]bool{}, rejected: j.rejectedPayloads(s)}
+	source := letterSource{sub: s, deliveries: map[uint64][]int{}, rejected: j.rejectedPayloads(s)}
 	for i := range j.h.Ops {
 		if op := &j.h.Ops[i]; op.Seek != nil && op.Seek.Subscription == s.name && op.maybe() {
 			source.seeks++
 		}
 	}
 	for _, sp := range s.parts {
+		deliveries := map[model.Offset]map[uint64]bool{}
 		for i := range sp.gifts {
 			g := &sp.gifts[i]
-			if source.deliveries[g.payload] == nil {
-				source.deliveries[g.payload] = map[uint64]bool{}
+			if deliveries[g.offset] == nil {
+				deliveries[g.offset] = map[uint64]bool{}
 			}
-			source.deliveries[g.payload][cmp.Or(g.delivery, uint64(g.op)+1<<32)] = true
+			deliveries[g.offset][cmp.Or(g.delivery, uint64(g.op)+1<<32)] = true
+		}
+		for i := range sp.log.list {
+			if m := &sp.log.list[i]; deliveries[m.offset] != nil {
+				source.deliveries[m.payload] = append(source.deliveries[m.payload], len(deliveries[m.offset]))
+			}
 		}
 	}
 	return source
 }
 
-// mayHaveGivenUp reports whether a message was rejected or had its attempts, each of which was seen or may have
-// been lost on the way.
-func (s letterSource) mayHaveGivenUp(payload uint64) bool {
-	return s.rejected[payload] || len(s.deliveries[payload])+s.members.lost >= int(s.create.Attempts)
-}
-
-// allowedLetters returns how many letters a subscription may write for a payload: one for each time that its topic
-// may hold it, and as many again after each seek.
-func (j *judge) allowedLetters(s letterSource, payload uint64) int {
+// givenUp returns how many messages with a payload a subscription may have given up: they were rejected or had
+// their attempts, each of which was seen or may have been lost on the way.
+func (j *judge) givenUp(s letterSource, payload uint64) int {
 	id, t := j.topic(s.topic)
-	copies := int32(1)
+	stored := int32(1)
 	if m := j.lookup(id, payload); m != nil {
-		copies = max(copies, m.allowedOriginals())
+		stored = max(stored, m.allowedOriginals())
 	}
-	copies += t.republished(payload)
+	stored += t.republished(payload)
 	if s.create.Redriven { // a copy cannot be the cause of its own letter
-		copies--
+		stored = max(stored-1, 1)
 	}
-	return int(copies) * (1 + s.seeks)
+	needed := int(s.create.Attempts) - s.members.lost
+	if s.rejected[payload] || needed <= 0 {
+		return int(stored)
+	}
+	exhausted := 0
+	for _, deliveries := range s.deliveries[payload] {
+		if deliveries >= needed {
+			exhausted++
+		}
+	}
+	return min(exhausted, int(stored))
 }
 
 // judgeDeadLetters checks that the subscriptions which share a dead-letter topic together explain its messages.
@@ -95,27 +105,25 @@ func (j *judge) judgeDeadLetters() {
 	}
 }
 
-// judgeLetter checks the nth letter with a payload.
+// judgeLetter checks the nth letter with a payload. A message can become a letter once, and again after each seek.
 func (j *judge) judgeLetter(p *part, m *LogMessage, nth int, sources []letterSource) {
-	allowed, isGivenUp, closest := 0, false, sources[0]
+	allowed, most, limit := 0, 0, sources[0].create.Attempts
 	for _, s := range sources {
-		if len(s.deliveries[m.Payload]) > len(closest.deliveries[m.Payload]) {
-			closest = s
-		}
-		if s.mayHaveGivenUp(m.Payload) {
-			isGivenUp = true
-			allowed += j.allowedLetters(s, m.Payload)
+		allowed += j.givenUp(s, m.Payload) * (1 + s.seeks)
+		for _, deliveries := range s.deliveries[m.Payload] {
+			if deliveries > most {
+				most, limit = deliveries, s.create.Attempts
+			}
 		}
 	}
 	j.checked(DeadLetterEarly)
-	if !isGivenUp {
+	if allowed == 0 {
 		j.fail(DeadLetterEarly, nil, "%s: offset %d was dead-lettered after %d of %d allowed deliveries",
-			p.name, m.Offset, len(closest.deliveries[m.Payload]), closest.create.Attempts)
-		allowed = j.allowedLetters(closest, m.Payload)
+			p.name, m.Offset, most, limit)
 	}
 	j.checked(DeadLetterTwice)
-	if nth > allowed {
-		j.fail(DeadLetterTwice, nil, "%s: offset %d is copy %d of a dead letter, and at most %d can be explained",
+	if nth > max(allowed, 1) {
+		j.fail(DeadLetterTwice, nil, "%s: offset %d is copy %d of a dead letter, and the history explains %d",
 			p.name, m.Offset, nth, allowed)
 	}
 }

@@ -14,7 +14,8 @@
 //     any moment after its call, or never. No verdict fails on the strength of
 //     something that may merely have happened.
 //   - OK, Failed and Undecided are three results. What could not be judged (no
-//     final log, budget spent) is Undecided, never OK.
+//     final log, an unknown start, budget spent) is Undecided, never OK. A verdict
+//     on a feature that the history does not use has Checked 0, and is no claim.
 //
 // # What a recorder must do
 //
@@ -49,6 +50,7 @@
 // The first kind are operations, in order of their calls; the others are the
 // final state and come last. A log may be continued by further log lines of the
 // same partition. A missing or null return is open. A line has at most 16 MiB.
+// Read rejects a file that lacks a field which a verdict needs.
 //
 // # Units
 //

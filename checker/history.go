@@ -252,7 +252,7 @@ type (
 		// Of a subscription whose messages are judged one by one, mode shared or with dead letters.
 		KeyOrdered  bool   `json:"key_ordered,omitempty"`
 		Attempts    uint32 `json:"attempts,omitempty"`     // after so many a message is a dead letter; 0: never
-		DeadLetters string `json:"dead_letters,omitempty"` // the topic, of this subscription alone
+		DeadLetters string `json:"dead_letters,omitempty"` // the topic; subscriptions may share it
 		Lease       Moment `json:"lease,omitempty"`        // shorter than that no lease ends by itself
 		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
 		// Compacted says that a topic may be compacted at some time of the history.

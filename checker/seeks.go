@@ -18,7 +18,8 @@ func (j *judge) judgeBirths() {
 		if c == nil || c.Start != TargetLatest && c.Start != TargetTime || !j.h.Ops[i].done() {
 			continue
 		}
-		seek := Op{Call: j.sub(c.Subscription).asked, Seek: &Seek{To: c.Start, Time: c.Time}}
+		seek := Op{Call: j.sub(c.Subscription).asked, Return: j.h.Ops[i].Return,
+			Seek: &Seek{To: c.Start, Time: c.Time}}
 		for _, at := range c.Cursors {
 			if p := j.part(topicOf(c.Subscription), at.Partition); p.final != nil {
 				j.judgeSeek(int32(i), &seek, p, at, nil)
@@ -79,6 +80,10 @@ func (j *judge) judgeSeek(i int32, op *Op, p *part, c Cursor, asked map[model.Pa
 		if shown := p.shownBefore(op.Call); c.Offset < shown {
 			j.fail(SeekWrong, ops, "%s: a seek to latest went to %d, below %d shown before", p.name, c.Offset, shown)
 		}
+		if s := j.publishedAfter(p, c.Offset, op.Return); s != nil {
+			j.fail(SeekWrong, []int32{i, s.op}, "%s: a seek to latest went to %d, past offset %d, which was published later",
+				p.name, c.Offset, s.offset)
+		}
 	case TargetOffsets:
 		if want, there := asked[c.Partition]; there && c.Offset != want && want >= start {
 			j.fail(SeekWrong, ops, "%s: a seek to offset %d went to %d", p.name, want, c.Offset)
@@ -97,6 +102,15 @@ func (j *judge) judgeSeek(i int32, op *Op, p *part, c Cursor, asked map[model.Pa
 		j.fail(SeekWrong, ops, "%s: a seek went to %d, above the final high watermark %d",
 			p.name, c.Offset, p.final.HighWatermark)
 	}
+}
+
+// publishedAfter returns the last known message below an offset if its first publish was called after a moment.
+func (j *judge) publishedAfter(p *part, below model.Offset, t Moment) *slot {
+	n := sort.Search(len(p.list), func(k int) bool { return p.list[k].offset >= below })
+	if n == 0 || j.firstCall(p, int32(n-1)) <= t {
+		return nil
+	}
+	return &p.list[n-1]
 }
 
 // judgeSeekTime: the cursor goes to the first message appended at or after the

@@ -281,7 +281,7 @@ func (j *judge) judgeSubscription(s *sub) {
 		for k := range epochs {
 			e := &epochs[k]
 			e.base, e.known = sp.base(s, k)
-			if k == len(epochs)-1 && cursors != nil && sp.wild == Open {
+			if k == len(epochs)-1 && sp.wild == Open {
 				e.last, e.lastTold = cursors[sp.number]
 			}
 			j.judgeCursor(s, sp, e)
@@ -297,17 +297,17 @@ func (j *judge) judgeSubscription(s *sub) {
 	}
 }
 
+// finalCursors merges a subscription's entries in the final state.
 func (j *judge) finalCursors(s *sub) map[model.Partition]model.Offset {
+	cursors := map[model.Partition]model.Offset{}
 	for i := range j.final.Subscriptions {
 		if f := &j.final.Subscriptions[i]; f.Subscription == s.name {
-			cursors := make(map[model.Partition]model.Offset, len(f.Partitions))
 			for _, c := range f.Partitions {
 				cursors[c.Partition] = c.Offset
 			}
-			return cursors
 		}
 	}
-	return nil
+	return cursors
 }
 
 func (sp *subPart) sortSeeks() {

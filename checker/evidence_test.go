@@ -35,8 +35,8 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		verdict string
 		want    Result
 	}{
-		"two subscriptions share a dead-letter topic": {func() *book { return sharingDeadLetters(2) }, DeadLetterTwice, OK},
-		"they write one letter too many":              {func() *book { return sharingDeadLetters(3) }, DeadLetterTwice, Failed},
+		"a dead-letter topic is shared": {func() *book { return sharingDeadLetters(2) }, DeadLetterTwice, OK},
+		"it has one letter too many":    {func() *book { return sharingDeadLetters(3) }, DeadLetterTwice, Failed},
 		"the dead letters were not read": {func() *book {
 			b := work(false)
 			b.give(span{900, 910}, "m1", 1, 0, 10, 1)

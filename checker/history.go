@@ -66,8 +66,8 @@ type (
 		Topic        string           `json:"topic"`
 		Partition    model.Partition  `json:"partition"`
 		AnyPartition bool             `json:"any_partition,omitempty"` // not known, for lack of an answer
-		Producer     model.ProducerID `json:"producer,omitempty"`      // without one, a retry may duplicate
-		HasProducer  bool             `json:"-"`                       // Producer counts even if it is 0, which otherwise means none
+		Producer     model.ProducerID `json:"producer,omitempty"`      // 0: none, a retry may duplicate
+		HasProducer  bool             `json:"-"`                       // producer 0 is one, as in Kafka
 		Epoch        model.Epoch      `json:"epoch,omitempty"`
 		Sequence     model.Sequence   `json:"sequence,omitempty"` // of the first message
 		Messages     []Published      `json:"messages"`

@@ -140,6 +140,9 @@ func readOne(f *fast, text []byte, h *History, final *Final, check LineCheck) (l
 	if check != nil {
 		err = check(text, l.op, known)
 	}
+	if err == nil && l.op != nil {
+		err = l.op.validate()
+	}
 	return l, err
 }
 

@@ -78,7 +78,7 @@ func TestBadLinesAreNamed(t *testing.T) {
 		`{"call":7}`:                     "neither an operation nor",
 		`{"call":1,"outcome":"ok"}`:      "neither an operation nor",
 		`{"drained":true,"log":{}}`:      "more than one record",
-		`{"call":7,"fetch":{}}`:          `outcome "" is not`,
+		`{"call":7,"fetch":{}}`:          `line 2: outcome "" is not`,
 		`{"call":7,"fetch":{},"ack":{}}`: "has 2 kinds",
 		`{"call":7,"return":6,"outcome":"ok","fetch":{}}`: "before its call",
 		`{"call":7,"outcome":"ok","fetch":{}}`:            "no return",

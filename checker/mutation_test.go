@@ -261,7 +261,8 @@ func (m *mutant) rewriteLog() {
 	next := f.in["log_start"].(int)
 	var pieces []object
 	for _, line := range m.lines {
-		if log, _ := line["log"].(object); log != nil && log["topic"] == f.in["topic"] && log["partition"] == f.in["partition"] {
+		log, _ := line["log"].(object)
+		if log != nil && log["topic"] == f.in["topic"] && log["partition"] == f.in["partition"] {
 			pieces = append(pieces, log)
 		}
 	}

@@ -2,9 +2,8 @@ package checker
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
-
-	"github.com/tapedeck/tapedeck/internal/errtext"
 )
 
 // Result of one verdict.
@@ -32,7 +31,15 @@ type Verdict struct {
 
 // detail formats a verdict's detail. The names in it come from the history, and must not command a terminal.
 func detail(format string, args ...any) string {
-	return errtext.Escape(fmt.Sprintf(format, args...), "")
+	var text strings.Builder
+	for _, r := range fmt.Sprintf(format, args...) {
+		if strconv.IsGraphic(r) {
+			text.WriteRune(r)
+		} else {
+			text.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return text.String()
 }
 
 // Names of verdicts, by what went wrong.

@@ -91,7 +91,8 @@ func TestCheckFindsPartitionsThatWereNeverDelivered(t *testing.T) {
 		wantCheck(t, drainedHistory(nil, 1), sim.Undecided, `no "create"`)
 	})
 	t.Run("nothing was due", func(t *testing.T) {
-		wantCheck(t, drainedHistory([]string{`"create":{"subscription":"t/s","filtered":true,"tag":"x"}`}), sim.Passed, passed)
+		filtered := `"create":{"subscription":"t/s","filtered":true,"tag":"x"}`
+		wantCheck(t, drainedHistory([]string{filtered}), sim.Passed, passed)
 		late := `"create":{"subscription":"t/s","start":"latest"}`
 		wantCheck(t, historyFile(publishTo(0), late, logOf(0), isDrained), sim.Passed, passed)
 	})

@@ -67,6 +67,7 @@ type (
 		Partition    model.Partition  `json:"partition"`
 		AnyPartition bool             `json:"any_partition,omitempty"` // not known, for lack of an answer
 		Producer     model.ProducerID `json:"producer,omitempty"`      // 0: none, a retry may duplicate
+		HasProducer  bool             `json:"-"`                       // producer 0 is one, as in Kafka
 		Epoch        model.Epoch      `json:"epoch,omitempty"`
 		Sequence     model.Sequence   `json:"sequence,omitempty"` // of the first message
 		Messages     []Published      `json:"messages"`
@@ -251,7 +252,7 @@ type (
 		// Of a subscription whose messages are judged one by one, mode shared or with dead letters.
 		KeyOrdered  bool   `json:"key_ordered,omitempty"`
 		Attempts    uint32 `json:"attempts,omitempty"`     // after so many a message is a dead letter; 0: never
-		DeadLetters string `json:"dead_letters,omitempty"` // the topic, of this subscription alone
+		DeadLetters string `json:"dead_letters,omitempty"` // the topic; subscriptions may share it
 		Lease       Moment `json:"lease,omitempty"`        // shorter than that no lease ends by itself
 		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
 		// Compacted says that a topic may be compacted at some time of the history.

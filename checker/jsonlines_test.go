@@ -78,7 +78,7 @@ func TestBadLinesAreNamed(t *testing.T) {
 		`{"call":7}`:                     "neither an operation nor",
 		`{"call":1,"outcome":"ok"}`:      "neither an operation nor",
 		`{"drained":true,"log":{}}`:      "more than one record",
-		`{"call":7,"fetch":{}}`:          `outcome "" is not`,
+		`{"call":7,"fetch":{}}`:          `line 2: outcome "" is not`,
 		`{"call":7,"fetch":{},"ack":{}}`: "has 2 kinds",
 		`{"call":7,"return":6,"outcome":"ok","fetch":{}}`: "before its call",
 		`{"call":7,"outcome":"ok","fetch":{}}`:            "no return",
@@ -106,6 +106,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Add([]byte(`{"call":1,"outcome":"unknown","publish":{"topic":"t","any_partition":true,"messages":[{}]}}`))
 	f.Add([]byte(`{"log":{"topic":"t","high_watermark":9,"messages":[{"offset":18446744073709551615}]}}`))
+	f.Add([]byte(`{"call":1,"return":2,"outcome":"ok","leave":{},"ack":{},"ACK":null,"log":{},"LOG":null}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, final, err := Read(bytes.NewReader(data))
 		if err != nil {

@@ -103,7 +103,7 @@ func (s *testSweep) save(ctx context.Context, r *testRun, request appreplay.Requ
 	}
 	if request.Fixed && request.Plan.Path == "" {
 		request.Plan.Path = filepath.Join(request.Files, name+appreplay.Extension)
-		if err := writePlan(request.Plan, result.Why); err != nil {
+		if err := writePlan(request.Plan.AsObserved(result.Report), result.Why); err != nil {
 			return err
 		}
 		s.out.printf("written   %s\n          Copy it to %s to keep it as a regression test.\n", request.Plan.Path,

@@ -33,13 +33,15 @@ func mustSucceed(t *testing.T, err error) {
 	}
 }
 
-// enterShop copies the example application into a module of its own, as a user would have it.
-func enterShop(t *testing.T) {
+func enterShop(t *testing.T) { enterExample(t, "shop") }
+
+// enterExample copies an example application into a module of its own, as a user would have it.
+func enterExample(t *testing.T, name string) {
 	const module = "github.com/tapedeck/tapedeck"
 	root, err := moduleRoot()
 	mustSucceed(t, err)
 	dir := t.TempDir()
-	mustSucceed(t, os.CopyFS(dir, os.DirFS(filepath.Join(root, "sim/apptest/testdata/shop"))))
+	mustSucceed(t, os.CopyFS(dir, os.DirFS(filepath.Join(root, "sim/apptest/testdata", name))))
 	t.Chdir(dir)
 	t.Setenv("GOWORK", "off")
 	t.Setenv("TAPEDECK_ARTIFACTS", t.TempDir())
@@ -48,7 +50,7 @@ func enterShop(t *testing.T) {
 		mustSucceed(t, err)
 		mustSucceed(t, os.WriteFile(name, text, 0o600))
 	}
-	mustSucceed(t, exec.CommandContext(t.Context(), "go", "mod", "edit", "-module=example.com/shop",
+	mustSucceed(t, exec.CommandContext(t.Context(), "go", "mod", "edit", "-module=example.com/"+name,
 		"-require="+module+"@v0.0.0", "-replace="+module+"="+root).Run())
 }
 
@@ -104,6 +106,14 @@ func TestIntegrationReplayApplicationBugs(t *testing.T) {
 	}
 }
 
+func TestIntegrationReplayKills(t *testing.T) {
+	enterExample(t, "mailer")
+	expectTest(t, []string{"--seeds=1..2", "--repeat=2"}, sim.Passed, "2 seeds or files, 0 failed")
+	for _, worker := range []string{"release-on-error", "seen-first"} {
+		expectTest(t, []string{"--seeds=1", "--tries=0", "--", "-worker=" + worker}, sim.SafetyBroken, "got no mail")
+	}
+}
+
 func TestIntegrationReplayVerdicts(t *testing.T) {
 	enterShop(t)
 	mistake := func(name string, args ...string) []string {
@@ -132,7 +142,7 @@ func TestIntegrationReplayVerdicts(t *testing.T) {
 	expectTest(t, []string{"--seeds=1"}, sim.Passed, "skipped   TestMistake, before", "1 skipped")
 	late := "\ufefftest TestShop\nseed 1\nfault \"power loss\" at=9h for=1s"
 	mustSucceed(t, os.WriteFile("late.faults", []byte(late), 0o600))
-	expectTest(t, []string{"--replay=late.faults"}, sim.Undecided, "ended after 0 of its 1 faults")
+	expectTest(t, []string{"--replay=late.faults"}, sim.Undecided, `had no effect: fault "power loss" at=9h`)
 	mustSucceed(t, os.WriteFile("bad.faults", []byte("test TestShop\nseed 1\nfault \"flood\" for=1s"), 0o600))
 	expectTest(t, []string{"--replay=bad.faults"}, usageExit, `bad.faults: invalid fault: unknown fault "flood"`)
 	mustSucceed(t, os.WriteFile("broken.go", []byte("package shop\nvar _ = missing"), 0o600))

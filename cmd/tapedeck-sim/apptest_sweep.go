@@ -238,12 +238,6 @@ func (s *testSweep) count(r *testRun) (bad bool) {
 		s.out.worsenAs(r.Exit, r.Verdict)
 		s.out.printf("verdict   %s %s: %.200s\n", r.name(), r.Verdict, r.Why)
 	}
-	if plan := r.request.Plan; !r.hasFailed() && len(r.Faults) < len(plan.Faults) {
-		s.out.printf("unused    %s ended after %d of its %d faults\n", r.name(), len(r.Faults), len(plan.Faults))
-		if len(r.Faults) == 0 {
-			s.out.worsen(sim.Undecided)
-		}
-	}
 	if r.difference != nil {
 		s.differs++
 		s.out.worsen(sim.Undecided)

@@ -33,6 +33,7 @@ type execCommand struct {
 	Seeds         string        `xor:"runs" placeholder:"FROM..TO" help:"Range of seeds (default: 1..5)."`
 	Replay        string        `xor:"runs" type:"path" placeholder:"FILE" help:"Inject only the faults of this file."`
 	App           []string      `sep:"none" placeholder:"COMMAND" help:"${exec_app_help}"`
+	Name          []string      `help:"Names of the services, in the order of --app (default: app1, app2 and so on)."`
 	Topic         []string      `placeholder:"NAME[:PARTITIONS]" help:"Topics to create first, by native or Pub/Sub name."`
 	Subscription  []string      `placeholder:"TOPIC/NAME" help:"${exec_subscription_help}"`
 	Faults        []string      `placeholder:"KIND" help:"${exec_faults_help}"`
@@ -106,8 +107,8 @@ func (c *execCommand) prepare() error {
 	if slices.Contains(c.App, "") {
 		return errors.New("--app needs a command")
 	}
-	c.options = appexec.Options{Command: c.Command, Apps: c.App, Faults: c.Faults, ManualFaults: c.ManualFaults,
-		FaultInterval: c.FaultInterval, Timeout: c.Timeout, FailOnExit: c.FailOnExit}
+	c.options = appexec.Options{Command: c.Command, Apps: c.App, Names: c.Name, Faults: c.Faults,
+		ManualFaults: c.ManualFaults, FaultInterval: c.FaultInterval, Timeout: c.Timeout, FailOnExit: c.FailOnExit}
 	for _, text := range c.Topic {
 		topic, err := parseExecTopic(text)
 		if err != nil {
@@ -219,7 +220,7 @@ func (s *execSweep) runSeed(ctx context.Context, seed uint64) error {
 	case result.Verdict == appreplay.Interrupted:
 		s.out.printf("%s", result.Output)
 	case result.Exit == sim.Passed || result.Exit == sim.Undecided:
-		s.printWithoutFailure(name, request, result)
+		s.printWithoutFailure(request, result)
 	default:
 		s.printFailure(request, result, fileName)
 	}
@@ -259,15 +260,12 @@ func (s *execSweep) printSeed(name string, result appexec.Result) {
 	}
 	if coverage := result.Coverage; coverage != nil {
 		parts = append(parts, coverage.String())
-		if len(coverage.NotChecked) > 0 {
-			parts = append(parts, fmt.Sprintf("not checked: %.400s", strings.Join(coverage.NotChecked, ", ")))
-		}
 	}
 	s.out.printf("verdict   %s %s: %s\n", name, result.Verdict, strings.Join(parts, "; "))
 }
 
 // printWithoutFailure prints what else is worth knowing about a run that has passed or is undecided.
-func (s *execSweep) printWithoutFailure(name string, request appreplay.Request, result appexec.Result) {
+func (s *execSweep) printWithoutFailure(request appreplay.Request, result appexec.Result) {
 	isFirstUndecided := result.Exit == sim.Undecided && s.undecided == 1
 	switch {
 	case s.from == s.to || isFirstUndecided:
@@ -278,9 +276,6 @@ func (s *execSweep) printWithoutFailure(name string, request appreplay.Request, 
 			s.out.printf("%s", result.ServiceExits)
 		}
 		s.out.printf("kept      %s\n", request.Files)
-	}
-	if len(result.Faults) < len(request.Plan.Faults) {
-		s.out.printf("unused    %s ended after %d of its %d faults\n", name, len(result.Faults), len(request.Plan.Faults))
 	}
 }
 
@@ -293,7 +288,7 @@ func (s *execSweep) printFailure(request appreplay.Request, result appexec.Resul
 	if !request.Fixed {
 		plan.Faults = result.Faults
 		plan.Path = filepath.Join(request.Files, fileName+appreplay.Extension)
-		if err := writePlan(plan, result.Why); err != nil {
+		if err := writePlan(plan.AsObserved(result.Report), result.Why); err != nil {
 			s.out.printf("unsaved   %v\n", err) // the verdict stands
 			return
 		}
@@ -315,7 +310,7 @@ func (c *execCommand) replayArguments(path string) []string {
 	for _, flag := range []struct {
 		name   string
 		values []string
-	}{{"--topic", c.Topic}, {"--subscription", c.Subscription}, {"--app", c.App}} {
+	}{{"--topic", c.Topic}, {"--subscription", c.Subscription}, {"--app", c.App}, {"--name", c.Name}} {
 		for _, value := range flag.values {
 			words = append(words, flag.name, value)
 		}

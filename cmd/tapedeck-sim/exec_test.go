@@ -49,6 +49,9 @@ func TestExecRefusesBadInput(t *testing.T) {
 		"--subscription projects/p/subscriptions/mail -- true": "names no topic",
 		"--junit /dev/null/report.xml -- true":                 "--junit: ",
 		"--faults flood -- true":                               `unknown fault "flood"`,
+		"--name a -- true":                                     "1 names for 0 services",
+		"--app true --name ../a -- true":                       "invalid name",
+		"--app true --app true --name app2 -- true":            `"app2" is in use`,
 		"-- ./missing":                                         "no such file",
 		"--app ./missing -- sleep 60":                          "--app cannot start",
 		"--replay missing.faults -- cat":                       "no such file",
@@ -192,6 +195,8 @@ func TestExecCommandOfControl(t *testing.T) {
 	content = ""
 	post("/wait?group=g", http.StatusBadRequest, "give either")
 	post("/wait?sub=t/s", http.StatusBadRequest, "unknown parameter")
+	post("/kill?name=mailer", http.StatusBadRequest, `unknown program "mailer"`)
+	post("/isolate", http.StatusBadRequest, "unknown node or program")
 	post("/faults/start?kind=crash+after+ack", http.StatusBadRequest, "needs --app")
 	post("/faults/start?kind=connection+reset", http.StatusOK, "")
 	post("/faults/start", http.StatusBadRequest, "already running")

@@ -31,7 +31,8 @@ type Options struct {
 	Seeds uint64
 	// Nodes is the size of the cluster, at most 9 (default 3). Nodes are named n1, n2 and so on.
 	Nodes int
-	// FaultInterval is the mean pause between two faults after StartFaults (default 2s).
+	// FaultInterval is the mean pause between two faults after StartFaults (default 2s). The faults at commits,
+	// HTTP calls and crash points come in addition, twice as often.
 	FaultInterval time.Duration
 	// Timeout is the virtual time after which the test fails and Context ends (default 30m).
 	Timeout time.Duration
@@ -68,6 +69,7 @@ type Cluster struct {
 	request *appreplay.Request // nil under plain go test
 	plan    appreplay.Plan     // the seed and, if fixed, the faults that are still to come
 	fixed   bool
+	planned []appreplay.Fault // all faults of the plan
 
 	// allowsNoFaults exempts the run from the rule that the faults must meet its traffic.
 	allowsNoFaults   bool
@@ -80,7 +82,11 @@ type Cluster struct {
 	film       sim.Film
 
 	producers   map[string]*client.Producer // of Publish, by topic
+	servers     []string                    // the names given to Serve
+	databases   []*Database
+	over        chan struct{} // closed when the test and the check have ended
 	faultRandom *rand.Rand
+	pointRandom *rand.Rand
 	kills       atomic.Int64 // of applications, by faults
 	exits       atomic.Int64 // of applications, by their own errors
 	faultCalls  int          // of StartFaults
@@ -96,12 +102,14 @@ type Cluster struct {
 	nodes     []*node
 	clients   []string // hosts
 	apps      []*app
-	armed     []*appreplay.Fault // crash points that wait for a request
+	armed     []*armedFault
+	points    pointList
 	processes []*memnet.Process
-	abandoned []*instance // killed, and not waited for
+	abandoned []*Process // killed, and not waited for
 
-	hasTraffic   bool     // a client has published or received a message
-	faultPeriods []period // one per fault that has taken effect
+	hasTraffic   bool              // a client has published or received a message
+	faultPeriods []period          // one per fault that has taken effect
+	effective    []appreplay.Fault // the scheduled faults that have taken effect
 }
 
 func (c *Cluster) run(test func()) {
@@ -111,6 +119,9 @@ func (c *Cluster) run(test func()) {
 		c.store = newMemoryStore(c.random(streamStore))
 	}
 	c.checkPlan()
+	c.planned = c.plan.Faults
+	c.over = make(chan struct{})
+	c.points.passes = map[point]pointPasses{}
 	c.allowsNoFaults = c.fixed && len(c.plan.Faults) == 0
 	c.createCredentials()
 	var cancel context.CancelFunc
@@ -126,6 +137,7 @@ func (c *Cluster) run(test func()) {
 	c.history = newRecorder(c.random(streamResponses))
 	c.joins = make(chan string)
 	c.faultRandom = c.random(streamFaults)
+	c.pointRandom = c.random(streamPoints)
 	c.log.start = time.Now()
 
 	timeout := time.AfterFunc(c.options.Timeout, func() {
@@ -180,6 +192,9 @@ func (c *Cluster) shutDown() {
 	for _, p := range snapshot(c, &c.processes) {
 		p.Kill()
 	}
+	for _, d := range c.databases {
+		d.close()
+	}
 	if !c.inRealTime() {
 		time.Sleep(recoveryTimeout) // lets goroutines that wait for a timeout end
 	}
@@ -196,8 +211,10 @@ const (
 	streamFaults uint64 = iota
 	streamNetwork
 	streamResponses
-	streamDisks // plus the node's index
-	streamStore = streamDisks + 1<<32
+	streamDisks     // plus the node's index
+	streamStore     = streamDisks + 1<<32
+	streamPoints    = streamStore + 1
+	streamDatabases = streamPoints + 1 // plus the database's index
 )
 
 func (c *Cluster) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(c.Seed(), stream)) }

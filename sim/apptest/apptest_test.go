@@ -40,8 +40,8 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 func TestEachFaultHasAnEffect(t *testing.T) {
 	for kind := range injectors {
 		needsOption := slices.Contains([]Fault{StoreErrors, CoordinatorChange, ForgottenProducer}, kind)
-		if strings.HasPrefix(string(kind), "crash ") || needsOption {
-			continue // see TestCrashPoints, TestObjectStore, TestCoordinatorChange and TestForgottenProducer
+		if injectors[kind].waits || needsOption {
+			continue // these have tests of their own
 		}
 		nodes := 1
 		if kind == QuorumLoss || kind == SlowLink {

@@ -56,9 +56,9 @@ func (c *Cluster) check() {
 			}
 		}
 	}
+	// These concern the broker, so the author of the test cannot act on them. Only --json reports them.
 	for _, reasons := range []map[string]string{s.excluded, s.skipped} {
 		for _, name := range slices.Sorted(maps.Keys(reasons)) {
-			testrun.Printf(c.t, "not checked: %s (%s)", name, reasons[name])
 			c.notChecked = append(c.notChecked, fmt.Sprintf("%s (%s)", name, reasons[name]))
 		}
 	}

@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"sync/atomic"
-	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -15,13 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/internal/testkit/memnet"
-)
-
-const (
-	// restartDelay is the time between an application's failure and its next start.
-	restartDelay = time.Second
-	// exitTimeout is how long a killed function may try to reconnect before it is abandoned.
-	exitTimeout = 2 * time.Second
 )
 
 // Client returns a new client on a host of its own. The test need not close it.
@@ -65,136 +55,6 @@ func (c *Cluster) process(host string) *memnet.Process {
 	p := c.network.Process(host)
 	c.processes = append(c.processes, p)
 	return p
-}
-
-// app is a function started with Go.
-type app struct {
-	host string
-	kill chan Fault // has a receiver while the function runs
-	appProgress
-
-	hasFailed atomic.Bool // it has ended with an error at least once
-}
-
-// crash kills the function, unless it is down.
-func (a *app) crash(cause Fault) {
-	select {
-	case a.kill <- cause:
-	default:
-	}
-}
-
-// Go runs part of the application as a supervisor runs a process. The function gets its own
-// client. If it returns an error, the error is logged and the function starts again a second
-// later. A crash cuts its connections, cancels its context and restarts it too. Variables
-// outside the function survive, like a database. It must return when its context ends.
-//
-// The restart waits for the crashed function to return, unless that still tries to reconnect two seconds
-// later, as franz-go's ProduceSync does. Such a function stays disconnected until the test has ended.
-func (c *Cluster) Go(run func(context.Context, *client.Client) error) {
-	c.GoWithConfig(func(ctx context.Context, cfg client.Config) error { return run(ctx, newClient(cfg)) })
-}
-
-// GoWithConfig is Go for a function that creates its own clients, with client.New, DialPubsub or KafkaBrokers.
-func (c *Cluster) GoWithConfig(run func(context.Context, client.Config) error) { c.supervise("", run) }
-
-func (c *Cluster) supervise(host string, run func(context.Context, client.Config) error) {
-	a := &app{host: c.newClientHost(host), kill: make(chan Fault)}
-	a.since = c.log.now()
-	c.mu.Lock()
-	c.apps = append(c.apps, a)
-	c.mu.Unlock()
-	c.workers.Go(func() {
-		for c.runApp(a, run) && sleep(c.ctx, restartDelay) {
-			c.log.event(markNotice, a.host, "%s restarts", a.host)
-		}
-	})
-}
-
-// instance is one call of a function started with Go.
-type instance struct {
-	process *memnet.Process
-	done    chan struct{} // closed when the function has ended
-	err     error         // its result, set before done is closed
-	dialed  chan struct{} // signals each dial to a receiver that is already waiting
-}
-
-func (i *instance) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	select {
-	case i.dialed <- struct{}{}:
-	default:
-	}
-	return i.process.Dial(ctx, network, address)
-}
-
-func (c *Cluster) runApp(a *app, run func(context.Context, client.Config) error) (restart bool) {
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
-	i := &instance{process: c.network.Process(a.host), done: make(chan struct{}), dialed: make(chan struct{})}
-	defer i.process.Kill()
-	cfg := c.clientConfig(i.process)
-	cfg.Dial = i.dial
-	go func() {
-		defer close(i.done) // run may call t.Fatal
-		i.err = run(ctx, cfg)
-	}()
-	select {
-	case <-i.done:
-		if i.err != nil && ctx.Err() == nil {
-			c.log.event(markAppCrash, a.host, "%s failed: %v", a.host, i.err)
-			c.exits.Add(1)
-			a.hasFailed.Store(true)
-		}
-		if i.err == nil {
-			c.noteEnd(a, appFinished)
-		} else {
-			c.noteEnd(a, appStarting)
-		}
-		return i.err != nil
-	case cause := <-a.kill:
-		i.process.Kill() // first, so that the shutdown sends no acks
-		c.logFault(markAppCrash, a.host, 0, "%s: %s is killed", cause, a.host)
-		c.noteEnd(a, appStarting)
-		c.kills.Add(1)
-		cancel()
-		c.awaitExit(i)
-		return true
-	}
-}
-
-// awaitExit waits for a killed function, so that it does not run beside its successor. It abandons a function that
-// keeps reconnecting: an idempotent Kafka producer, for one, ignores its context until a node has answered.
-func (c *Cluster) awaitExit(i *instance) {
-	select {
-	case <-i.done:
-		return
-	case <-time.After(exitTimeout):
-	}
-	select {
-	case <-i.done:
-	case <-i.dialed:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.abandoned = append(c.abandoned, i)
-	}
-}
-
-// releaseAbandoned lets the abandoned functions reconnect, because synctest needs all goroutines to end.
-// The test and the check are over, so their requests no longer matter.
-func (c *Cluster) releaseAbandoned() {
-	abandoned := snapshot(c, &c.abandoned)
-	for _, i := range abandoned {
-		i.process.Revive()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), recoveryTimeout)
-	defer cancel()
-	for _, i := range abandoned {
-		select {
-		case <-i.done:
-		case <-ctx.Done(): // reportLeak reports it, unless it ends during the shutdown
-		}
-		i.process.Kill()
-	}
 }
 
 // CreateTopic creates a topic and subscriptions with default settings, or with one replica on

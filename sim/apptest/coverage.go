@@ -8,8 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
-	"github.com/tapedeck/tapedeck/sim"
-	"github.com/tapedeck/tapedeck/sim/internal/testrun"
 )
 
 const (
@@ -185,6 +183,14 @@ func (v *coverage) addAck(x *exchange) {
 	}
 }
 
+// addPointFault counts a fault that has struck a program at a commit, call or crash point.
+func (v *coverage) addPointFault(host string) {
+	if v.hosts[host] == nil {
+		v.hosts[host] = &hostTraffic{}
+	}
+	v.hosts[host].metFault = true
+}
+
 func (v *coverage) hasMetFault(host string) bool {
 	return v.hosts[host] != nil && v.hosts[host].metFault
 }
@@ -215,42 +221,4 @@ func (v *coverage) whyUntested(apps []string, each bool) string {
 	}
 	return fmt.Sprintf("no fault met the messages of %s, which handled its first at %.1fs; %s", untested[0],
 		v.hosts[untested[0]].first.Seconds(), advice)
-}
-
-// judgeCoverage reports what the faults have met. A run that asked for faults and passed without them is undecided.
-func (c *Cluster) judgeCoverage() {
-	v := measureCoverage(c.history.exchanges, c.faultPeriods, c.appHosts())
-	v.Kills = int(c.kills.Load())
-	v.Exits = int(c.exits.Load())
-	v.NotChecked = c.notChecked
-	// tapedeck-sim exec exists to inject faults, but a Go test or an empty fault file may do without them.
-	wantsFaults := (c.faultCalls > 0 || c.inRealTime()) && !c.allowsNoFaults
-	if wantsFaults {
-		for _, host := range c.appHosts() {
-			if !v.hasMetFault(host) {
-				v.NotChecked = append(v.NotChecked, host+" (no fault met its messages)")
-			}
-		}
-		testrun.Printf(c.t, "traffic: %v", v.Coverage)
-	}
-	c.respond(appreplay.Report{Coverage: &v.Coverage})
-	if !wantsFaults || c.t.Failed() || c.t.Skipped() {
-		return
-	}
-	if why := v.whyUntested(c.appHosts(), c.inRealTime()); why != "" {
-		c.fail(sim.Undecided, "the faults tested nothing: %s", why)
-	} else if host := c.serviceThatNeverRan(); host != "" && c.inRealTime() {
-		c.fail(sim.Undecided, "%s failed without ever reading or publishing", host)
-	}
-}
-
-// serviceThatNeverRan returns a service that has only failed, or "". One that is merely idle may be a spare.
-func (c *Cluster) serviceThatNeverRan() string {
-	for _, a := range snapshot(c, &c.apps) {
-		isOwn := func(x exchange) bool { return x.client == a.host }
-		if a.hasFailed.Load() && !slices.ContainsFunc(c.history.exchanges, isOwn) {
-			return a.host
-		}
-	}
-	return ""
 }

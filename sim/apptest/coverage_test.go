@@ -2,7 +2,6 @@ package apptest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -139,7 +138,6 @@ func TestAKillTestsOnlyTheServicesThatShareItsMessages(t *testing.T) {
 		for _, subscription := range []string{"t/a", "t/a", "t/b"} {
 			consume(c, subscription, func(context.Context, *client.Message) error { return nil })
 		}
-		c.Go(func(context.Context, *client.Client) error { return errors.New("no such module") })
 		for i := range 40 {
 			if i == 20 {
 				killApp(c)
@@ -153,8 +151,5 @@ func TestAKillTestsOnlyTheServicesThatShareItsMessages(t *testing.T) {
 	if !v.hasMetFault(hosts[1]) || v.hasMetFault(hosts[2]) {
 		t.Errorf("tested: the other member of t/a: %t, the member of t/b: %t", v.hasMetFault(hosts[1]),
 			v.hasMetFault(hosts[2]))
-	}
-	if got := c.serviceThatNeverRan(); got != hosts[3] {
-		t.Errorf("the service that never ran is %q, want %s", got, hosts[3])
 	}
 }

@@ -2,45 +2,68 @@ package apptest
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 )
 
 var crashPointKinds = []Fault{CrashAfterDelivery, CrashBeforeAck, CrashAfterAck, CrashBeforePublish, CrashAfterPublish}
 
-// crashPoint arms a fault that waits for a request of any function started with Go.
-func (f injection) crashPoint() {
-	c, armed := f.Cluster, &f.Fault
+// armedFault is a fault that waits for a request or a point.
+type armedFault struct {
+	injection
+	skipsLeft int
+}
+
+// arm lets the fault wait for its duration.
+func (f injection) arm() {
+	c, armed := f.Cluster, &armedFault{f, f.Skip}
 	c.mu.Lock()
 	c.armed = append(c.armed, armed)
 	c.mu.Unlock()
 	sleep(f.healed, f.For)
 	c.mu.Lock()
-	c.armed = slices.DeleteFunc(c.armed, func(other *appreplay.Fault) bool { return other == armed })
+	c.armed = slices.DeleteFunc(c.armed, func(other *armedFault) bool { return other == armed })
 	c.mu.Unlock()
+}
+
+// takeArmed disarms and returns the fault that strikes a program at a request or point, or nil. It requires c.mu.
+func (c *Cluster) takeArmed(kind Fault, host, point string) *injection {
+	for i, f := range c.armed {
+		isTarget := f.Target == "" || f.Target == host
+		if f.Kind != string(kind) || !isTarget || !strings.HasPrefix(point, f.Point) {
+			continue
+		}
+		if f.skipsLeft > 0 {
+			f.skipsLeft--
+			continue
+		}
+		c.armed = slices.Delete(c.armed, i, i+1)
+		return &f.injection
+	}
+	return nil
 }
 
 // trigger crashes the application on host if a fault of the kind is armed. A delivery goes on
 // meanwhile, and other requests wait for the crash.
 func (c *Cluster) trigger(kind Fault, host string) bool {
-	c.mu.Lock()
-	app := slices.IndexFunc(c.apps, func(a *app) bool { return a.host == host })
-	at := slices.IndexFunc(c.armed, func(f *appreplay.Fault) bool { return f.Kind == string(kind) })
-	if app < 0 || at < 0 {
-		c.mu.Unlock()
+	a := c.findApp(host)
+	if a == nil || a.current.Load() == nil {
 		return false
 	}
-	a, delay := c.apps[app], c.armed[at].After
-	c.armed = slices.Delete(c.armed, at, at+1)
+	c.mu.Lock()
+	f := c.takeArmed(kind, host, "")
 	c.mu.Unlock()
+	if f == nil {
+		return false
+	}
 	if kind == CrashAfterDelivery {
-		time.AfterFunc(delay, func() { a.crash(kind) })
+		time.AfterFunc(f.After, func() { f.crash(a) })
 	} else {
-		time.Sleep(delay)
-		a.crash(kind)
+		time.Sleep(f.After)
+		f.crash(a)
 	}
 	return true
 }

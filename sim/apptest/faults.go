@@ -53,14 +53,14 @@ const (
 	Rebalance Fault = "rebalance"
 	// SlowHandlers makes each handler call of the Go client take 50 ms to 3 s longer, unless its context ends.
 	SlowHandlers Fault = "slow handlers"
-	// AppCrash kills a function started with Go. Its last acks are lost, so it gets those messages again.
-	// It spares a function that is still starting.
+	// AppCrash kills a program. Its last acks are lost, so it gets those messages again.
+	// It spares a program that is still starting.
 	AppCrash Fault = "application crash"
 	// StoreErrors makes many requests to the object store fail. It needs Options.ObjectStore.
 	StoreErrors Fault = "object store errors"
 )
 
-// These faults wait up to four seconds for a request from any function started with Go, and kill that function.
+// These faults wait up to four seconds for a request from any program, and kill that program.
 const (
 	// CrashAfterDelivery strikes 2 to 200 ms after a delivery.
 	CrashAfterDelivery Fault = "crash after delivery"
@@ -74,13 +74,44 @@ const (
 	CrashAfterPublish Fault = "crash after publish"
 )
 
+// These faults wait up to ten seconds for a program to reach one of its statements, HTTP calls or crash points.
+// They apply only to programs that use Process.DB, Process.HTTPClient or Process.CrashPoint.
+const (
+	// CrashBeforeCommit kills a program before a commit, which is rolled back.
+	CrashBeforeCommit Fault = "crash before commit"
+	// CrashAfterCommit kills a program as soon as a commit has taken effect.
+	CrashAfterCommit Fault = "crash after commit"
+	// FailedCommit rolls a commit back, and returns an error.
+	FailedCommit Fault = "failed commit"
+	// LostCommitResponse returns an error from a commit that has taken effect.
+	LostCommitResponse Fault = "lost commit response"
+	// DatabaseError makes a SELECT or a statement in a transaction fail, without effect.
+	DatabaseError Fault = "database error"
+	// CrashBeforeCall kills a program before it sends an HTTP request.
+	CrashBeforeCall Fault = "crash before call"
+	// CrashAfterCall kills a program as soon as the response to an HTTP request has arrived.
+	CrashAfterCall Fault = "crash after call"
+	// RefusedCall makes an HTTP call fail with a connection error. The service does not get it.
+	RefusedCall Fault = "refused call"
+	// UnavailableService answers an HTTP call with status 503. The service does not get it.
+	UnavailableService Fault = "unavailable service"
+	// LostCallResponse makes an HTTP call fail with a connection error after the service has answered it.
+	LostCallResponse Fault = "lost call response"
+	// CrashAtPoint kills a program in Process.CrashPoint.
+	CrashAtPoint Fault = "crash at point"
+)
+
 // injector describes a kind of fault.
 type injector struct {
 	shortest, longest time.Duration           // shortest defaults to a quarter of longest
 	inject            func(injection)         // injects and undoes it
 	targets           func(*Cluster) []string // nil if it has no target
 	delays            []time.Duration         // the choices for Fault.After
+	waits             bool                    // it waits for a request or point of a program, and its target is optional
+	isAtPoint         bool
 }
+
+var atPoint = injector{longest: 10 * sec, inject: injection.arm, waits: true, isAtPoint: true}
 
 const (
 	ms  = time.Millisecond
@@ -114,13 +145,25 @@ var injectors = map[Fault]injector{
 	StoreErrors:       {longest: 8 * sec, inject: func(f injection) { f.hold(f.store.Fail) }},
 
 	// The delays range from the network's latency to beyond the client's interval between acks.
-	CrashAfterDelivery: {longest: 4 * sec, inject: injection.crashPoint,
+	CrashAfterDelivery: {longest: 4 * sec, inject: injection.arm, waits: true,
 		delays: []time.Duration{2 * ms, 10 * ms, 50 * ms, 200 * ms}},
-	CrashBeforeAck: {longest: 4 * sec, inject: injection.crashPoint},
-	CrashAfterAck:  {longest: 4 * sec, inject: injection.crashPoint},
-	CrashBeforePublish: {longest: 4 * sec, inject: injection.crashPoint,
+	CrashBeforeAck: {longest: 4 * sec, inject: injection.arm, waits: true},
+	CrashAfterAck:  {longest: 4 * sec, inject: injection.arm, waits: true},
+	CrashBeforePublish: {longest: 4 * sec, inject: injection.arm, waits: true,
 		delays: []time.Duration{0, 200 * ms, 200 * ms, 600 * ms}},
-	CrashAfterPublish: {longest: 4 * sec, inject: injection.crashPoint},
+	CrashAfterPublish: {longest: 4 * sec, inject: injection.arm, waits: true},
+
+	CrashBeforeCommit:  atPoint,
+	CrashAfterCommit:   atPoint,
+	FailedCommit:       atPoint,
+	LostCommitResponse: atPoint,
+	DatabaseError:      atPoint,
+	CrashBeforeCall:    atPoint,
+	CrashAfterCall:     atPoint,
+	RefusedCall:        atPoint,
+	UnavailableService: atPoint,
+	LostCallResponse:   atPoint,
+	CrashAtPoint:       atPoint,
 }
 
 // The suffixes of a NodePartition's target. A plain name isolates the node from all hosts.
@@ -151,6 +194,30 @@ type injection struct {
 	*Cluster
 	healed context.Context // ends the fault early
 	appreplay.Fault
+}
+
+// noteEffect records that the fault has taken effect.
+func (f injection) noteEffect() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !slices.Contains(f.effective, f.Fault) {
+		f.effective = append(f.effective, f.Fault)
+	}
+}
+
+// logFault logs the fault's effect.
+func (f injection) logFault(mark, host string, lasts time.Duration, format string, args ...any) {
+	f.Cluster.logFault(mark, host, lasts, format, args...)
+	if Fault(f.Kind) != AppCrash { // it loses acks first, but only its kill counts
+		f.noteEffect()
+	}
+}
+
+// crash kills a program, unless that is down.
+func (f injection) crash(a *app) {
+	if a.crash(f.Kind) {
+		f.noteEffect()
+	}
 }
 
 // hold logs the fault and keeps it switched on for its duration.
@@ -193,7 +260,7 @@ func (f injection) clientPartition() {
 	defer cancel()
 	f.network.Isolate(f.Target, true)
 	defer f.network.Isolate(f.Target, false)
-	for !f.network.HasDialed(f.Target) {
+	for !f.network.IsInUse(f.Target) {
 		if !sleep(ctx, pollInterval) {
 			return
 		}
@@ -257,8 +324,8 @@ func (f injection) appCrash() {
 	stop := f.lose(&f.history.lostAcks, fmt.Sprintf("%s before the %s of %s", LostAcks, f.Kind, f.Target))
 	defer stop()
 	sleep(f.healed, f.For)
-	a := snapshot(f.Cluster, &f.apps)[slices.Index(f.appHosts(), f.Target)]
+	a := f.findApp(f.Target)
 	if !f.isStartingUp(a) {
-		a.crash(AppCrash)
+		f.crash(a)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -103,10 +104,22 @@ func (c *Cluster) Restart(name string) {
 	n.start()
 }
 
-// Isolate disconnects a node from all nodes and clients until Heal.
+// Isolate disconnects a node, a program or a service of Serve from all other hosts until Heal.
+// A program still reaches its databases.
 func (c *Cluster) Isolate(name string) {
 	c.t.Helper()
-	c.network.Isolate(c.target("isolate", name).name, true)
+	if err := c.isolate(name); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *Cluster) isolate(name string) error {
+	if hosts := slices.Concat(c.nodeNames(), c.appHosts(), c.servers); !slices.Contains(hosts, name) {
+		return fmt.Errorf("unknown node or program %.80q: the names are %q", name, hosts)
+	}
+	c.logFault(markFault, name, c.options.Timeout, "isolate %s", name)
+	c.network.Isolate(name, true)
+	return nil
 }
 
 // Add starts another node, waits until it has joined, and returns its name.

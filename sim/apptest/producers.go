@@ -17,7 +17,13 @@ import (
 type producerAliases struct {
 	mu      sync.Mutex
 	streams map[producerStream]*streamState
-	unused  []model.ProducerID // one per waiting fault
+	unused  []unusedID // one per waiting fault
+}
+
+// unusedID is a producer ID that a fault has obtained.
+type unusedID struct {
+	id    model.ProducerID
+	fault injection
 }
 
 // producerStream is one series of sequence numbers.
@@ -51,7 +57,7 @@ func (f injection) forgetProducer() {
 	for _, broker := range KafkaBrokers(cfg) {
 		response, err := callKafka(ctx, cfg, broker, &kmsg.InitProducerIDRequest{})
 		if issued, ok := response.(*kmsg.InitProducerIDResponse); err == nil && ok && issued.ErrorCode == 0 {
-			withdraw := f.producerAliases.offer(model.ProducerID(issued.ProducerID))
+			withdraw := f.producerAliases.offer(unusedID{model.ProducerID(issued.ProducerID), f})
 			<-ctx.Done()
 			withdraw()
 			return
@@ -60,14 +66,14 @@ func (f injection) forgetProducer() {
 }
 
 // offer provides an ID for the next stream that can be forgotten.
-func (p *producerAliases) offer(id model.ProducerID) (withdraw func()) {
+func (p *producerAliases) offer(offered unusedID) (withdraw func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unused = append(p.unused, id)
+	p.unused = append(p.unused, offered)
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.unused = slices.DeleteFunc(p.unused, func(other model.ProducerID) bool { return other == id })
+		p.unused = slices.DeleteFunc(p.unused, func(other unusedID) bool { return other.id == offered.id })
 	}
 }
 
@@ -94,9 +100,10 @@ func (c *Cluster) applyProducerAlias(host string, request call.Client) (stored f
 	isFirstAttempt := first == s.submitted
 	followsStoredBatch := first > 0 && first == s.stored
 	if len(p.unused) > 0 && isFirstAttempt && followsStoredBatch {
-		s.aliases = append(s.aliases, producerAlias{from: first, id: p.unused[0]})
+		taken := p.unused[0]
 		p.unused = p.unused[1:]
-		c.logFault(markFault, host, 0, "%s: %s/%d forgets a producer of %s", ForgottenProducer,
+		s.aliases = append(s.aliases, producerAlias{from: first, id: taken.id})
+		taken.fault.logFault(markFault, host, 0, "%s: %s/%d forgets a producer of %s", ForgottenProducer,
 			publish.Topic, publish.Partition, host)
 	}
 	s.submitted = max(s.submitted, end)

@@ -30,7 +30,30 @@ type appProgress struct {
 	state     appState
 	since     time.Duration // of the state
 	startedAt time.Duration // of the current instance; in the future while a restart is due
-	hasWorked bool          // in any instance
+
+	// The other fields cover all instances.
+	hasWorked                        bool
+	hasPassedPoint, hasMetPointFault bool
+	endedByItself                    bool // it has returned nil before the end of the test
+	failures                         int  // exits with an error
+	lastError                        error
+	// The longest lives of the instances that have failed, and of the others.
+	longestFailed, longestHealthy time.Duration
+}
+
+// hasRecovered reports whether a program that does without the cluster has got past its failures.
+func (p *appProgress) hasRecovered() bool {
+	hasOutlivedFailures := p.longestHealthy > 2*p.longestFailed+restartDelay
+	return p.endedByItself || (p.hasPassedPoint && hasOutlivedFailures)
+}
+
+// notePoint records that the program has reached a statement, call or crash point. That counts as work only for a
+// program without messages: a consumer opens its database long before it gets its partitions.
+func (p *appProgress) notePoint() {
+	p.hasPassedPoint = true
+	if !p.hasWorked {
+		p.state = appWorking
+	}
 }
 
 // needsTime reports whether the application is still expected to get to work.
@@ -44,12 +67,20 @@ func (p *appProgress) needsTime(now time.Duration) bool {
 	return false
 }
 
-// noteEnd records that an application's instance has ended.
-func (c *Cluster) noteEnd(a *app, next appState) {
+// noteEnd records that an application's instance has ended. failure is nil unless it has failed by itself.
+func (c *Cluster) noteEnd(a *app, next appState, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a.state = next
 	a.since = c.log.now()
+	a.endedByItself = next == appFinished && c.ctx.Err() == nil
+	if life := a.since - a.startedAt; failure == nil {
+		a.longestHealthy = max(a.longestHealthy, life)
+	} else {
+		a.longestFailed = max(a.longestFailed, life)
+		a.failures++
+		a.lastError = failure
+	}
 	a.startedAt = a.since + restartDelay
 }
 
@@ -88,9 +119,8 @@ func carriesMessages(request call.Client, result call.ClientResult) bool {
 }
 
 // isReadyForFaults reports whether the program has begun to work, and none of its applications is restarting.
+// It requires c.mu.
 func (c *Cluster) isReadyForFaults() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if len(c.apps) == 0 {
 		return c.hasTraffic
 	}
@@ -105,6 +135,13 @@ func (c *Cluster) isStartingUp(a *app) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return a.needsTime(c.log.now())
+}
+
+// hasFinished reports whether an application has returned nil.
+func (c *Cluster) hasFinished(a *app) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return a.state == appFinished
 }
 
 // allAppsHaveWorked reports whether there are applications, and each has received or published a message.

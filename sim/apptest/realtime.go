@@ -53,7 +53,7 @@ func (c *realTimeCluster) NewHost(name string) client.Config {
 }
 
 func (c *realTimeCluster) Supervise(host string, run func(context.Context, client.Config) error) {
-	c.supervise(host, run)
+	c.supervise(host, func(ctx context.Context, p *Process) error { return run(ctx, p.ClientConfig()) })
 }
 
 func (c *realTimeCluster) CheckFaults(kinds []string) error {
@@ -98,6 +98,10 @@ func (c *realTimeCluster) Heal() {
 	defer c.scheduling.Unlock()
 	c.Cluster.Heal()
 }
+
+func (c *realTimeCluster) Kill(ctx context.Context, name string) error { return c.kill(ctx, name) }
+
+func (c *realTimeCluster) Isolate(name string) error { return c.isolate(name) }
 
 func (c *realTimeCluster) WaitAcked(ctx context.Context, subscription string) error {
 	return poll(ctx, func() error { return c.checkAcked(ctx, subscription) })

@@ -86,6 +86,7 @@ type exchange struct {
 	start, end time.Duration
 	// dropped and responseLost are the injected faults.
 	dropped, responseLost bool
+	isNotFound            bool // the node has refused it with that code
 }
 
 func (x *exchange) hasSucceeded() bool { return x.op.Outcome == checker.OutcomeOK }
@@ -143,6 +144,7 @@ func (r *recorder) record(via route, request call.Client, handle func() (call.Cl
 		r.observeShareGroup(request, result)
 	}
 	x.group = r.groupOf(via.client, request)
+	x.isNotFound = err != nil && err.Code == model.NotFound
 	x.responseLost = r.losesResponse(via.client, request)
 	if x.responseLost {
 		result, err = nil, lost("response")

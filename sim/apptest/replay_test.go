@@ -85,7 +85,8 @@ func TestCrashPoints(t *testing.T) {
 func TestFaultFileMustFitTheTest(t *testing.T) {
 	testrun.RunFailing(t, func() {
 		for _, fault := range []string{`"flood" for=1s`, `"node crash" for=1s target=n7`, `"node crash" for=1s`,
-			`"power loss" for=1s after=1s`, `"power loss" for=1s call=2`, `"power loss"`} {
+			`"power loss" for=1s after=1s`, `"power loss" for=1s call=2`, `"power loss"`,
+			`"power loss" for=1s skip=1`, `"crash after ack" for=1s point="a b"`, `"crash at point" for=1s target=nobody`} {
 			t.Run("", func(t *testing.T) {
 				saveFaults(t, "fault "+fault)
 				Run(t, Options{Nodes: 1}, func(_ *testing.T, c *Cluster) {
@@ -95,5 +96,6 @@ func TestFaultFileMustFitTheTest(t *testing.T) {
 			})
 		}
 	}, `unknown fault "flood"`, `target=n7: the possible targets are ["n1"]`, `for=1s: the possible targets`,
-		"has no field after", "called StartFaults 1 times", "saved.faults:3: the fault has no duration", "--replay '/")
+		"has no field after", "called StartFaults 1 times", "saved.faults:3: the fault has no duration", "--replay '/",
+		"has no field skip", "has no field point", "target=nobody: the possible targets")
 }

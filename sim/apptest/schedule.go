@@ -26,8 +26,8 @@ const (
 // kinds overlap. They come in rounds that hold each kind once. In the replay of a fault file,
 // StartFaults injects the file's faults instead, at the file's times.
 //
-// The faults begin once a function started with Go has received or published a message, or any client if
-// there is no such function. They pause while a function restarts. If no fault meets that traffic, the
+// The faults begin once a program has received or published a message, or any client if
+// there is no program. They pause while a program restarts. If no fault meets that traffic, the
 // test fails as undecided.
 func (c *Cluster) StartFaults(kinds ...Fault) {
 	c.t.Helper()
@@ -39,9 +39,7 @@ func (c *Cluster) StartFaults(kinds ...Fault) {
 			c.t.Fatal(err)
 		}
 	}
-	s := &schedule{c: c, call: c.faultCalls, kinds: slices.DeleteFunc(allKinds(), func(kind Fault) bool {
-		return c.checkKind(kind) != nil || len(kinds) > 0 && !slices.Contains(kinds, kind)
-	})}
+	s := c.newSchedule(kinds)
 	c.faultCalls++
 	ctx, cancel := context.WithCancel(c.ctx)
 	var running sync.WaitGroup
@@ -64,6 +62,9 @@ func (c *Cluster) checkKind(kind Fault) error {
 	if kind == SlowHandlers && c.inRealTime() {
 		return fmt.Errorf("the fault %q needs handlers in a Go test", kind)
 	}
+	if injectors[kind].isAtPoint && c.inRealTime() {
+		return fmt.Errorf("the fault %q needs a program in a Go test", kind)
+	}
 	if needsKafka := kind == CoordinatorChange || kind == ForgottenProducer; needsKafka && !c.options.Kafka {
 		return fmt.Errorf("the fault %q needs Options.Kafka", kind)
 	}
@@ -77,15 +78,38 @@ func (c *Cluster) checkKind(kind Fault) error {
 type schedule struct {
 	c     *Cluster
 	call  int
-	kinds []Fault
+	kinds []Fault // without those at points
 
-	round    []int         // indexes of the kinds that this round still lacks
-	last     time.Duration // start of the last fault
-	roundEnd time.Duration
+	atPoints pointDraws
+	points   pointList // as of the last tick
+
+	upcoming     *appreplay.Fault // drawn, and not yet returned by next
+	upcomingDraw int
+	round        []int         // indexes of the kinds that this round still lacks
+	last         time.Duration // start of the last fault
+	roundEnd     time.Duration
 
 	start    time.Time
 	nextTick time.Duration // since start
 	paused   time.Duration // in total; drawn faults are that much later
+}
+
+// newSchedule returns a schedule with the given kinds, or with all that are possible.
+func (c *Cluster) newSchedule(kinds []Fault) *schedule {
+	s := &schedule{c: c, call: c.faultCalls}
+	s.atPoints = pointDraws{random: c.pointRandom, interval: c.options.FaultInterval}
+	s.atPoints.advance()
+	for _, kind := range allKinds() {
+		isWanted := len(kinds) == 0 || slices.Contains(kinds, kind)
+		switch {
+		case !isWanted || c.checkKind(kind) != nil:
+		case injectors[kind].isAtPoint:
+			s.atPoints.kinds = append(s.atPoints.kinds, kind)
+		default:
+			s.kinds = append(s.kinds, kind)
+		}
+	}
+	return s
 }
 
 // run performs the same synchronizing operations for drawn and planned faults. A plan with all of
@@ -101,11 +125,17 @@ func (s *schedule) run(ctx context.Context, running *sync.WaitGroup) {
 		f.At += s.paused
 		var targets []string
 		injector := injectors[Fault(f.Kind)]
+		if injector.isAtPoint && !c.fixed && !s.points.aim(&f, draw) {
+			continue
+		}
 		if injector.targets != nil {
 			targets = injector.targets(c)
 		}
 		if !c.fixed && len(targets) > 0 {
 			f.Target = targets[draw%len(targets)]
+		}
+		if injector.waits && f.Target != "" {
+			targets = c.appHosts()
 		}
 		c.respond(appreplay.Report{Faults: []appreplay.Fault{f}})
 		if slices.Contains(targets, f.Target) || injector.targets == nil && f.Target == "" {
@@ -122,9 +152,7 @@ func (s *schedule) waitUntil(ctx context.Context, at time.Duration) bool {
 	for {
 		now := time.Since(s.start)
 		for ; s.nextTick <= now; s.nextTick += scheduleTick {
-			if isReady := s.c.isReadyForFaults(); !isReady && !s.c.fixed {
-				s.paused += scheduleTick
-			}
+			s.tick()
 		}
 		due := at + s.paused
 		if due <= now {
@@ -136,11 +164,20 @@ func (s *schedule) waitUntil(ctx context.Context, at time.Duration) bool {
 	}
 }
 
+func (s *schedule) tick() {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.points = pointList{all: s.c.points.all, repeated: s.c.points.repeated}
+	if !s.c.isReadyForFaults() && !s.c.fixed {
+		s.paused += scheduleTick
+	}
+}
+
 // next returns the next fault, and a number that selects its target.
 func (s *schedule) next() (appreplay.Fault, int) {
 	c := s.c
 	if !c.fixed {
-		return s.draw(c.faultRandom)
+		return s.nextDrawn()
 	}
 	for len(c.plan.Faults) > 0 && c.plan.Faults[0].Call <= s.call {
 		f := c.plan.Faults[0]
@@ -149,6 +186,24 @@ func (s *schedule) next() (appreplay.Fault, int) {
 		}
 	}
 	return appreplay.Fault{At: c.options.Timeout + time.Hour}, 0 // never
+}
+
+// nextDrawn merges the faults at points with the others.
+func (s *schedule) nextDrawn() (appreplay.Fault, int) {
+	if s.upcoming == nil && len(s.kinds) > 0 {
+		f, draw := s.draw(s.c.faultRandom)
+		s.upcoming = &f
+		s.upcomingDraw = draw
+	}
+	pointIsNext := len(s.atPoints.kinds) > 0 && (s.upcoming == nil || s.atPoints.nextAt < s.upcoming.At)
+	if pointIsNext {
+		f, draw := s.atPoints.draw()
+		f.Call = s.call
+		return f, draw
+	}
+	f := *s.upcoming
+	s.upcoming = nil
+	return f, s.upcomingDraw
 }
 
 func (s *schedule) draw(random *rand.Rand) (appreplay.Fault, int) {
@@ -197,6 +252,12 @@ func (c *Cluster) checkPlan() {
 		err := c.checkKind(Fault(f.Kind))
 		if err == nil && f.After != 0 && injectors[Fault(f.Kind)].delays == nil {
 			err = fmt.Errorf("the fault %q has no field after", f.Kind)
+		}
+		if err == nil && f.Point != "" && !injectors[Fault(f.Kind)].isAtPoint {
+			err = fmt.Errorf("the fault %q has no field point", f.Kind)
+		}
+		if err == nil && f.Skip != 0 && !injectors[Fault(f.Kind)].waits {
+			err = fmt.Errorf("the fault %q has no field skip", f.Kind)
 		}
 		if err == nil && f.After == 0 && (Fault(f.Kind) == SlowLink || Fault(f.Kind) == SlowHandlers) {
 			err = fmt.Errorf("the fault %q needs a delay, such as after=100ms", f.Kind)

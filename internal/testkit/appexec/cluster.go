@@ -54,6 +54,9 @@ type Cluster interface {
 	StartFaults(kinds []string) error
 	// Heal ends the faults, and waits until all nodes are ready.
 	Heal()
+	// Kill kills a supervised function, which then starts again. Isolate cuts it or a node off until Heal.
+	Kill(ctx context.Context, name string) error
+	Isolate(name string) error
 
 	// WaitAcked waits until a subscription, "topic/name", has acknowledged all messages.
 	WaitAcked(ctx context.Context, subscription string) error

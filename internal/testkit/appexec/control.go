@@ -42,6 +42,8 @@ func startControl(listener net.Listener, cluster Cluster, faults []string) *cont
 	mux := http.NewServeMux()
 	mux.Handle("POST /faults/start", c.handler(c.startFaults, "kind"))
 	mux.Handle("POST /faults/heal", c.handler(c.heal))
+	mux.Handle("POST /kill", c.handler(c.kill, "name"))
+	mux.Handle("POST /isolate", c.handler(c.isolate, "name"))
 	mux.Handle("POST /wait", c.handler(c.wait, "group", "topic", "subscription", "timeout"))
 	mux.Handle("POST /explain", c.handler(c.explain, "topic", "key", "payload"))
 	c.server = &http.Server{Handler: http.MaxBytesHandler(mux, maxControlBytes), ReadHeaderTimeout: controlHeaderTimeout,
@@ -117,6 +119,14 @@ func (c *control) startFaults(_ context.Context, form url.Values) error {
 func (c *control) heal(context.Context, url.Values) error {
 	c.cluster.Heal()
 	return nil
+}
+
+func (c *control) kill(ctx context.Context, form url.Values) error {
+	return c.cluster.Kill(ctx, form.Get("name"))
+}
+
+func (c *control) isolate(_ context.Context, form url.Values) error {
+	return c.cluster.Isolate(form.Get("name"))
 }
 
 func (c *control) wait(ctx context.Context, form url.Values) error {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// testHost is the name of the test command in reports. Services are app1, app2 and so on.
+	// testHost is the name of the test command in reports.
 	testHost = "test"
 	// printedLines of the command's output are part of a result.
 	printedLines = 30
@@ -28,6 +28,8 @@ const (
 type Options struct {
 	// Command is the test and its arguments. Each of Apps is a shell command.
 	Command, Apps []string
+	// Names has the names of the first Apps. The others are app1, app2 and so on, by their position.
+	Names []string
 	// Topics and Subscriptions are created before any process starts.
 	Topics        []Topic
 	Subscriptions []Subscription
@@ -71,7 +73,10 @@ func Run(interrupted context.Context, options Options, request appreplay.Request
 	ctx, abort := context.WithCancelCause(interrupted)
 	defer abort(nil)
 	r := &run{Options: options, abort: abort}
-	var err error
+	err := options.checkNames()
+	if err != nil {
+		return Result{}, fmt.Errorf("--name: %w", err)
+	}
 	if r.proxy, err = newProxy(); err != nil {
 		return Result{}, err
 	}
@@ -161,7 +166,7 @@ func (r *run) openLogs(request appreplay.Request) (err error) {
 		return log, err
 	}
 	for i, command := range r.Apps {
-		s := &service{host: fmt.Sprint("app", i+1), command: command}
+		s := &service{host: r.serviceName(i), command: command}
 		if s.log, err = open(s.host); err != nil {
 			return err
 		}

@@ -29,6 +29,31 @@ type service struct {
 	firstExit     string // its status and the output before it
 }
 
+func (o *Options) serviceName(index int) string {
+	if index < len(o.Names) {
+		return o.Names[index]
+	}
+	return fmt.Sprint("app", index+1)
+}
+
+func (o *Options) checkNames() error {
+	if len(o.Names) > len(o.Apps) {
+		return fmt.Errorf("there are %d names for %d services; give each --app at most one", len(o.Names), len(o.Apps))
+	}
+	taken := []string{testHost, "cluster"} // each has a log file
+	for i := range o.Apps {
+		name := o.serviceName(i)
+		if err := appreplay.CheckProgramName(name); err != nil {
+			return err
+		}
+		if slices.Contains(taken, name) {
+			return fmt.Errorf("the name %q is in use", name)
+		}
+		taken = append(taken, name)
+	}
+	return nil
+}
+
 // runService runs a service once. The end of ctx kills it.
 func (r *run) runService(ctx context.Context, c Cluster, s *service, dial dialFunc) error {
 	group, err := newProcessGroup()

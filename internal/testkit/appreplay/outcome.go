@@ -1,6 +1,9 @@
 package appreplay
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // The verdicts on a user's program. They share their exit codes with those of package sim, whose names, such as
 // "safety broken", are for the broker's checks.
@@ -23,12 +26,18 @@ type Coverage struct {
 	// Kills are the ends of services by faults, and Exits those without one.
 	Kills int `json:"kills"`
 	Exits int `json:"exits"`
-	// NotChecked has the skipped checks, topics, subscriptions and services, each with its reason.
+	// Untested names the services that no fault has affected.
+	Untested []string `json:"untested,omitempty"`
+	// NotChecked has the checks of the broker, topics and subscriptions that were skipped, each with its reason.
 	NotChecked []string `json:"not_checked,omitempty"`
 }
 
-// String returns the counts.
+// String returns the counts and the untested services.
 func (c Coverage) String() string {
-	return fmt.Sprintf("%d published and %d delivered under %d faults, %d redelivered, %d kills, %d exits",
+	text := fmt.Sprintf("%d published and %d delivered under %d faults, %d redelivered, %d kills, %d exits",
 		c.Published, c.Delivered, c.Faults, c.Redelivered, c.Kills, c.Exits)
+	if len(c.Untested) > 0 {
+		text += "; no fault met the messages of " + strings.Join(c.Untested, ", ")
+	}
+	return text
 }

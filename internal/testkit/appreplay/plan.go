@@ -37,6 +37,12 @@ type Fault struct {
 	// After delays the crash of a fault that waits for a request. For a slow link, it is the extra latency.
 	After  time.Duration
 	Target string
+	// Point is the beginning of the name of the statement, HTTP call or crash point that the fault waits for.
+	Point string
+	// Skip is the number of matching requests or points that the fault lets pass.
+	Skip int
+	// Optional lets a run pass although the fault has had no effect.
+	Optional bool
 }
 
 // String returns the fault's line in a file.
@@ -48,8 +54,17 @@ func (f Fault) String() string {
 	if f.Target != "" {
 		line += " target=" + f.Target
 	}
+	if f.Point != "" {
+		line += fmt.Sprintf(" point=%q", f.Point)
+	}
+	if f.Skip != 0 {
+		line += fmt.Sprint(" skip=", f.Skip)
+	}
 	if f.Call != 0 {
 		line += fmt.Sprint(" call=", f.Call+1)
+	}
+	if f.Optional {
+		line += " optional"
 	}
 	return line
 }
@@ -70,6 +85,18 @@ func (p Plan) String() string {
 		fmt.Fprintln(&b, f)
 	}
 	return b.String()
+}
+
+// AsObserved returns the plan with the faults made optional that had no effect in the reported run.
+func (p Plan) AsObserved(report Report) Plan {
+	if report.Coverage == nil { // the run did not get as far as reporting the effects
+		return p
+	}
+	p.Faults = slices.Clone(p.Faults)
+	for i, f := range p.Faults {
+		p.Faults[i].Optional = !slices.Contains(report.Effective, f)
+	}
+	return p
 }
 
 // Saved reads the fault files in the testdata directory of the package in dir.
@@ -134,6 +161,9 @@ func parsePlan(path, text string) (p Plan, err error) {
 	return p, nil
 }
 
+// faultField matches a field of a fault line. A value in quotes can contain spaces.
+var faultField = regexp.MustCompile(`("(\\.|[^"\\])*"|\S)+`)
+
 func parseFault(text string) (f Fault, err error) {
 	quoted, err := strconv.QuotedPrefix(text)
 	if err != nil {
@@ -141,7 +171,7 @@ func parseFault(text string) (f Fault, err error) {
 	}
 	f.Kind, _ = strconv.Unquote(quoted)
 	durations := map[string]*time.Duration{"at": &f.At, "for": &f.For, "after": &f.After}
-	for field := range strings.FieldsSeq(text[len(quoted):]) {
+	for _, field := range faultField.FindAllString(text[len(quoted):], -1) {
 		key, value, _ := strings.Cut(field, "=")
 		switch d := durations[key]; {
 		case d != nil:
@@ -150,13 +180,24 @@ func parseFault(text string) (f Fault, err error) {
 			}
 		case key == "target":
 			f.Target = value
+		case key == "point":
+			if f.Point, err = strconv.Unquote(value); err != nil {
+				return f, fmt.Errorf(`%.40q: expected a name in quotes, such as point="POST mail/send"`, field)
+			}
+		case key == "skip":
+			if f.Skip, err = strconv.Atoi(value); err != nil || f.Skip < 0 {
+				return f, fmt.Errorf("%.40q: expected a number from 0", field)
+			}
+		case field == "optional":
+			f.Optional = true
 		case key == "call":
 			if f.Call, err = strconv.Atoi(value); err != nil || f.Call < 1 {
 				return f, fmt.Errorf("%.40q: expected a number from 1", field)
 			}
 			f.Call--
 		default:
-			return f, fmt.Errorf("unknown field %.40q: the fields are at, for, after, target and call", key)
+			return f, fmt.Errorf("unknown field %.40q: the fields are at, for, after, target, point, skip, call "+
+				"and optional", key)
 		}
 	}
 	if f.For == 0 {

@@ -34,6 +34,8 @@ type Request struct {
 type Report struct {
 	Tests  []string `json:",omitempty"` // for Request.List
 	Faults []Fault  `json:",omitempty"` // the faults that have begun in the last cluster
+	// Effective has those that have taken effect. It comes with Coverage.
+	Effective []Fault `json:",omitempty"`
 	// Started begins the parts of a cluster. Finished means that it has run a test that was not skipped.
 	Started, Finished bool `json:",omitempty"`
 	// Exit is the first exit code that classifies a failure, or 0.
@@ -122,5 +124,6 @@ func (r *Report) Add(part Report) {
 	}
 	if part.Coverage != nil {
 		r.Coverage = part.Coverage
+		r.Effective = part.Effective
 	}
 }

@@ -33,14 +33,14 @@ type Network struct {
 	frozen    map[string]int     // calls of Freeze that are not undone yet
 	aliases   map[string]string  // other addresses of listeners
 	delays    map[[2]string]time.Duration
-	dialers   map[string]bool // hosts that have tried to connect
+	inUse     map[string]bool // hosts that have tried to connect, or have listened
 }
 
 // New returns a network. latency gives the one-way delay of each write; calls to it are serialized.
 func New(latency func() time.Duration) *Network {
 	return &Network{latency: latency, listeners: map[string]*listener{}, conns: map[*conn]bool{},
 		isolated: map[string]bool{}, cut: map[[2]string]bool{}, frozen: map[string]int{},
-		delays: map[[2]string]time.Duration{}, aliases: map[string]string{}, dialers: map[string]bool{}}
+		delays: map[[2]string]time.Duration{}, aliases: map[string]string{}, inUse: map[string]bool{}}
 }
 
 // Alias makes a dial of alias connect to address. All calls must precede the first dial.
@@ -95,11 +95,11 @@ func (n *Network) delivers(from, to string) bool {
 	return !n.blocked(from, to) && n.frozen[from] == 0 && n.frozen[to] == 0
 }
 
-// HasDialed reports whether a host has ever tried to connect.
-func (n *Network) HasDialed(host string) bool {
+// IsInUse reports whether a host has ever tried to connect, or has listened.
+func (n *Network) IsInUse(host string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.dialers[host]
+	return n.inUse[host]
 }
 
 // Reset breaks all connections of a host. Data in flight is lost.
@@ -167,7 +167,7 @@ func (p *Process) connect(host, address string) (*conn, error) {
 	n := p.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.dialers[p.host] = true
+	n.inUse[p.host] = true
 	l := n.listeners[address]
 	switch {
 	case p.killed:
@@ -190,6 +190,7 @@ func (p *Process) connect(host, address string) (*conn, error) {
 func (p *Process) Listen(port string) net.Listener {
 	p.network.mu.Lock()
 	defer p.network.mu.Unlock()
+	p.network.inUse[p.host] = true
 	l := &listener{owner: p, address: addr(net.JoinHostPort(p.host, port)), pending: make(chan *conn, backlog)}
 	p.network.listeners[string(l.address)] = l
 	return l

@@ -29,7 +29,7 @@ func TestIntegrationSeedDeterminesTheRun(t *testing.T) {
 	lostUpdates := 0
 	for seed := range uint64(seeds) {
 		for _, gc := range []string{"off", "100", "10"} {
-			cmd := exec.CommandContext(t.Context(), binary, "-test.timeout=20s")
+			cmd := exec.CommandContext(t.Context(), binary, "-test.timeout=20s", "-test.run=TestProbe")
 			cmd.Dir, cmd.Env = "testdata/probe", append(Environment(seed), "GOGC="+gc)
 			printed, err := cmd.CombinedOutput()
 			if err != nil {
@@ -41,6 +41,17 @@ func TestIntegrationSeedDeterminesTheRun(t *testing.T) {
 	}
 	if len(results) != seeds || lostUpdates == 0 {
 		t.Errorf("want one result per seed, and lost updates in some; got %v", results)
+	}
+}
+
+func TestIntegrationKill(t *testing.T) {
+	binary := buildProbe(t)
+	for seed := range uint64(20) {
+		cmd := exec.CommandContext(t.Context(), binary, "-test.timeout=20s", "-test.run=TestKill")
+		cmd.Env = append(Environment(seed), "GOGC=1")
+		if printed, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("seed %d: %v\n%s", seed, err, printed)
+		}
 	}
 }
 

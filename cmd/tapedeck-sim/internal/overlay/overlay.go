@@ -83,7 +83,7 @@ func (t *Toolchain) unsupported(reason string) error {
 // editedFiles returns the new contents by path.
 func (t *Toolchain) editedFiles() (map[string]string, error) {
 	src := filepath.Join(t.root, "src")
-	files := map[string]string{filepath.Join(src, "runtime", "replay.go"): runtimeSource}
+	files := map[string]string{}
 	entries, err := os.ReadDir(filepath.Join(src, mapsPackage))
 	if err != nil {
 		return nil, t.unsupported(err.Error())
@@ -98,10 +98,12 @@ func (t *Toolchain) editedFiles() (map[string]string, error) {
 			files[path] = edited
 		}
 	}
-	if len(files) == 1 {
+	if len(files) == 0 {
 		return nil, t.unsupported(mapsPackage + " has no known call of a hash function")
 	}
-	for _, e := range edits {
+	files[filepath.Join(src, "runtime", "replay.go")] = runtimeSource
+	files[filepath.Join(src, "runtime", "replay_kill.go")] = killSource
+	for _, e := range slices.Concat(edits, killEdits) {
 		path := filepath.Join(src, e.file)
 		if files[path] == "" {
 			text, err := os.ReadFile(path)

@@ -51,7 +51,7 @@ type Options struct {
 	ObjectStore bool
 }
 
-// Cluster is a cluster in virtual time. Context, Client, ClientConfig and Explain are safe for
+// Cluster is a cluster in virtual time. Context, Client, ClientConfig, HTTPClient and Explain are safe for
 // concurrent use. The other methods may end the test, so they must be called from the test's goroutine.
 type Cluster struct {
 	t        testrun.T

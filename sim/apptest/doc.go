@@ -35,6 +35,9 @@
 //		})
 //	}
 //
+// [Cluster.Start] runs a named program. Its [Process] provides a database handle, an HTTP client, a listener and
+// crash points, so that faults also strike before and after its commits and calls.
+//
 // Under go test, a seed fixes only the faults, so a failing seed may pass next time. The command
 // tapedeck-sim test runs the same tests with a seeded order of goroutines. It replays a failure
 // exactly, and shrinks it to a fault file that can be committed in the directory testdata.
@@ -45,8 +48,8 @@
 // The rules of synctest apply to the test and the application:
 //   - Virtual time advances only while every goroutine waits for a channel, timer, WaitGroup
 //     or Cond. Waiting for a real socket stops the clock. Under go test, so does waiting for a
-//     sync.Mutex: do not hold a contended mutex across a client call or a sleep.
+//     sync.Mutex: do not hold a contended mutex across a client call, a statement, an HTTP call or a sleep.
 //   - All goroutines must end with the test. Close producers, and run consumers with
-//     [Cluster.Go] or [Cluster.Context].
+//     [Cluster.Start], [Cluster.Go] or [Cluster.Context].
 //   - The test cannot call t.Run or t.Parallel.
 package apptest

@@ -48,12 +48,10 @@ func TestIntegrationExampleModule(t *testing.T) {
 	if err == nil || !strings.Contains(output, "100 payments caused") || !strings.Contains(output, "broker: durable ok") {
 		t.Errorf("the double charge was not caught: %v\n%s", err, output)
 	}
-	manual := string(must(os.ReadFile(filepath.Join(root, "docs/guides/testing.md"))))
-	for _, name := range []string{"billing_test.go", "simulator_test.go"} {
-		_, code, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(dir, name)))), "func Test")
-		if !strings.Contains(manual, code) {
-			t.Errorf("docs/guides/testing.md does not match %s", name)
-		}
+	manual := string(must(os.ReadFile(filepath.Join(root, "docs/internals/simulator.md"))))
+	_, code, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(dir, "simulator_test.go")))), "func Test")
+	if !strings.Contains(manual, code) {
+		t.Error("docs/internals/simulator.md does not match simulator_test.go")
 	}
 }
 

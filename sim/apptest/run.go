@@ -14,7 +14,7 @@ import (
 )
 
 // Run calls test once per seed, each time as a subtest with a new, healthy cluster. When test
-// returns, Run heals the cluster, stops the functions started with Go, and checks the history.
+// returns, Run heals the cluster, stops the programs, and checks the history.
 // A failure logs the faults and the replay commands, and saves the timeline, the history and the nodes' log.
 //
 // Run first replays the files testdata/*.faults that name the test. Under tapedeck-sim test, it

@@ -83,8 +83,8 @@ type Cluster struct {
 
 	producers   map[string]*client.Producer // of Publish, by topic
 	servers     []string                    // the names given to Serve
-	databases   []*Database
-	over        chan struct{} // closed when the test and the check have ended
+	databases   int                         // calls of OpenDatabase
+	over        chan struct{}               // closed when the test and the check have ended
 	faultRandom *rand.Rand
 	pointRandom *rand.Rand
 	kills       atomic.Int64 // of applications, by faults
@@ -191,9 +191,6 @@ func (c *Cluster) shutDown() {
 	}
 	for _, p := range snapshot(c, &c.processes) {
 		p.Kill()
-	}
-	for _, d := range c.databases {
-		d.close()
 	}
 	if !c.inRealTime() {
 		time.Sleep(recoveryTimeout) // lets goroutines that wait for a timeout end

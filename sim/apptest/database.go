@@ -45,10 +45,15 @@ func (c *Cluster) OpenDatabase(driverName, dataSourceName string) *Database {
 	d := &Database{
 		engine:  engine,
 		lock:    make(chan struct{}, 1),
-		latency: c.random(streamDatabases + uint64(len(c.databases))),
+		latency: c.random(streamDatabases + uint64(c.databases)),
 	}
 	d.DB = sql.OpenDB(databaseConnector{database: d})
-	c.databases = append(c.databases, d)
+	c.databases++
+	// This runs before the removal of a t.TempDir that holds the database.
+	c.t.Cleanup(func() {
+		c.workers.Wait()
+		d.close()
+	})
 	if err := engine.PingContext(c.ctx); err != nil {
 		c.t.Fatalf("open the database: %v", err)
 	}

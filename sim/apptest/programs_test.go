@@ -178,7 +178,8 @@ func TestFileWhoseCrashDoesNotHappenIsUndecided(t *testing.T) {
 func TestFileWhoseCrashHappensPasses(t *testing.T) {
 	faults := lateCrash + "\n" + `fault "power loss" at=1h for=1s optional`
 	idle := func(context.Context, *Process) error { return nil }
-	if c := replayFaults(t, faults, Options{Nodes: 1}, func(c *Cluster) { runConsumers(c, 10, idle) }); c.kills.Load() != 1 {
+	c := replayFaults(t, faults, Options{Nodes: 1}, func(c *Cluster) { runConsumers(c, 10, idle) })
+	if c.kills.Load() != 1 {
 		t.Errorf("got %d kills, want one", c.kills.Load())
 	}
 }

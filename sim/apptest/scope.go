@@ -41,9 +41,8 @@ func newScope(ops []checker.Op, changed map[string]string) scope {
 			publishes = append(publishes, op.Publish)
 		}
 	}
-	published, repeated := s.inspectPublishes(publishes, partitions)
+	published := s.inspectPublishes(publishes, partitions)
 	for _, c := range subscriptions {
-		topic, _, _ := strings.Cut(c.Subscription, "/")
 		c.Tag = "" // the checker understands only the simulator's filters
 		if c.Filtered && (c.Shared || c.DeadLetters != "") {
 			s.skip("a subscription has a filter", checker.LostMessage, checker.KeyOrder)
@@ -61,11 +60,6 @@ func newScope(ops []checker.Op, changed map[string]string) scope {
 		}
 		if !s.covers(c.DeadLetters) {
 			s.excluded[c.Subscription] = "its dead-letter topic is not checked"
-		}
-		if repeated[topic] || slices.ContainsFunc(subscriptions, func(other *checker.Create) bool {
-			return other.DeadLetters == c.DeadLetters && other.Subscription != c.Subscription
-		}) {
-			s.skip("dead letters cannot be told apart", checker.DeadLetterTwice, checker.DeadLetterEarly)
 		}
 	}
 	return s
@@ -93,9 +87,8 @@ func (r *recorder) fitToRun(ops []checker.Op) {
 	}
 }
 
-// inspectPublishes returns the topics that got messages, and those that may hold equal messages.
-func (s scope) inspectPublishes(publishes []*checker.Publish, partitions map[string]uint32,
-) (published, repeated map[string]bool) {
+// inspectPublishes returns the topics that got messages.
+func (s scope) inspectPublishes(publishes []*checker.Publish, partitions map[string]uint32) map[string]bool {
 	type message struct {
 		topic   string
 		payload uint64
@@ -106,7 +99,7 @@ func (s scope) inspectPublishes(publishes []*checker.Publish, partitions map[str
 		epoch     model.Epoch
 		sequence  model.Sequence
 	}
-	published, repeated = map[string]bool{}, map[string]bool{}
+	published := map[string]bool{}
 	origins := map[message]origin{}
 	for _, p := range publishes {
 		published[p.Topic] = true
@@ -116,13 +109,12 @@ func (s scope) inspectPublishes(publishes []*checker.Publish, partitions map[str
 			}
 			key, from := message{p.Topic, m.Payload}, origin{p.Partition, p.Producer, p.Epoch, p.Sequence + model.Sequence(i)}
 			if before, seen := origins[key]; seen && (before != from || p.Producer == 0) {
-				repeated[p.Topic] = true
 				s.skip("messages have equal keys and payloads", checker.Duplicate)
 			}
 			origins[key] = from
 		}
 	}
-	return published, repeated
+	return published
 }
 
 func (s scope) skip(reason string, verdicts ...string) {

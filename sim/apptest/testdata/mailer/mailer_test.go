@@ -23,7 +23,10 @@ type fakeService struct{ http.Handler }
 func (f fakeService) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	f.ServeHTTP(w, r)
-	return w.Result(), r.Context().Err()
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
 }
 
 // mailer outlives its processes, and so does its mutex.

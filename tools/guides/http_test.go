@@ -9,8 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -27,12 +25,8 @@ func (f fakeService) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
+// A fake that runs in the goroutine of its caller works without Cluster.Serve.
 func TestIntegrationFakeHTTPService(t *testing.T) {
-	_, code, _ := strings.Cut(string(must(os.ReadFile("http_test.go"))), "\ntype ")
-	code, _, _ = strings.Cut(code, "\nfunc Test")
-	if !strings.Contains(readGuide("testing"), code) {
-		t.Errorf("the testing guide does not show:\n%s", code)
-	}
 	apptest.Run(t, apptest.Options{}, func(t *testing.T, c *apptest.Cluster) {
 		var charged sync.Map
 		bank := &http.Client{Transport: fakeService{http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

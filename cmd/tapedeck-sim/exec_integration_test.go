@@ -30,7 +30,7 @@ func TestIntegrationExecJudgesEachService(t *testing.T) {
 		t.Parallel()
 		expectExec(t, arguments("t/audit"), sim.Passed, "isolate n1", "by the test: auditor is killed", "/mailer.log")
 	})
-	t.Run("misspelt", func(t *testing.T) {
+	t.Run("misspelled", func(t *testing.T) {
 		t.Parallel()
 		expectExec(t, arguments("t/adit"), sim.Undecided, `seed 1 undecided: auditor uses "t/adit"`)
 	})

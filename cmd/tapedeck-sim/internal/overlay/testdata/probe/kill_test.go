@@ -120,7 +120,7 @@ func (slowDatabase) Exec([]driver.Value) (driver.Result, error) {
 func TestKillReturnsConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := sql.OpenDB(slowDatabase{})
-		defer db.Close()
+		defer func() { _ = db.Close() }()
 		db.SetMaxOpenConns(1)
 		for _, use := range []func(){
 			func() { _, _ = db.Begin() },

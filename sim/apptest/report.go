@@ -44,7 +44,8 @@ func (e event) String() string { return fmt.Sprintf("%9.3fs %s", e.at.Seconds(),
 func formatEvents(events []event, limit int) string {
 	var lines []string
 	if omitted := len(events) - limit; omitted > 0 {
-		lines, events = []string{fmt.Sprintf("%10s %d earlier lines omitted", "", omitted)}, events[omitted:]
+		lines = []string{fmt.Sprintf("%10s %d earlier lines omitted; cluster.log has all faults", "", omitted)}
+		events = events[omitted:]
 	}
 	for _, e := range events {
 		lines = append(lines, e.String())

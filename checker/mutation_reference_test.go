@@ -124,7 +124,8 @@ func (r *reference) read(text string) {
 func (r *reference) add(e event) {
 	isFinal := e.kind == "log" || e.kind == "cursors"
 	isKnown := e.Topic == "t" || e.Subscription == "t/a" || e.Subscription == "t/b" || (e.Topic == "dead" && isFinal)
-	if !isKnown || !(isFinal || slices.Contains([]string{"ok", "refused", "unknown"}, e.outcome)) {
+	hasOutcome := isFinal || slices.Contains([]string{"ok", "refused", "unknown"}, e.outcome)
+	if !isKnown || !hasOutcome {
 		r.outside = "an unknown name or outcome"
 	}
 	if e.kind == "create" && e.Topic == "t" && e.succeeded() {

@@ -406,8 +406,14 @@ func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 	r.s.s.NackWith(r.s.c.now(), *r.d, delay, detail)
 }
 
+// maxLease is the longest extension that a broker accepts.
+const maxLease = 10 * time.Minute
+
 func (r *receipt) extend(by time.Duration) {
+	if by <= r.s.cfg.session.SessionTimeout {
+		by = 0 // the lease could end before the next heartbeat
+	}
 	r.s.mu.Lock()
 	defer r.s.settle()
-	r.s.s.Extend(*r.d, by)
+	r.s.s.Extend(*r.d, min(by, maxLease))
 }

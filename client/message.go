@@ -59,21 +59,13 @@ func (m *Message) Nack(delay time.Duration) {
 }
 
 // Extend asks for more time before the message comes again: until so long from
-// now (0: the subscription's ack deadline; 1 s to 10 min). A subscriber that
+// now (0: the subscription's ack deadline; 10 min at most). A subscriber that
 // runs extends by itself what it holds, as often as its session needs to be
 // renewed, so this is for work that outlasts the ack deadline in between.
 func (m *Message) Extend(by time.Duration) {
 	if m.from != nil {
-		m.from.extend(boundExtension(by))
+		m.from.extend(by)
 	}
-}
-
-// boundExtension returns the nearest extension that a broker accepts.
-func boundExtension(by time.Duration) time.Duration {
-	if by <= 0 {
-		return 0
-	}
-	return min(max(by, time.Second), 10*time.Minute)
 }
 
 // check rejects what encode would change.

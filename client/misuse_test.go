@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -322,6 +323,78 @@ func TestANilPointerAsAnErrorIsAFailure(t *testing.T) {
 		var none *client.BatchError
 		if subscriber(t, c).Run(t.Context(), func(context.Context, *client.Message) error { return none }) == nil {
 			t.Error("Run has returned no error")
+		}
+	})
+}
+
+func TestAShortExtendTakesNoTimeAway(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		backlog(t, c, &tapedeckv1.CreateSubscriptionRequest{Mode: tapedeckv1.Mode_MODE_SHARED}, 1, 1, 1)
+		var calls atomic.Int64
+		defer runInBackground(t, subscriber(t, c), func(_ context.Context, m *client.Message) error {
+			calls.Add(1)
+			m.Extend(time.Second)
+			time.Sleep(8 * time.Second)
+			return nil
+		})()
+		waitUntil(t, 10*time.Second, "the message is acked", isDrained(t, c))
+		if calls.Load() != 1 {
+			t.Errorf("%d calls", calls.Load())
+		}
+	})
+}
+
+// The process exits when Close has returned. A session that is left to expire would use an attempt of the message.
+func TestASubscriberHasLeftWhenItsShutdownTimesOut(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+		backlog(t, cluster.Client(), &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 1)
+		var hasExited atomic.Bool
+		c := unreachableClient(t, cluster, &hasExited)
+		started := make(chan struct{})
+		defer runInBackground(t, subscriber(t, c), func(ctx context.Context, _ *client.Message) error {
+			close(started)
+			<-ctx.Done()
+			return ctx.Err()
+		})()
+		<-started
+		c.Close()
+		hasExited.Store(true)
+		for m, err := range subscriber(t, cluster.Client()).Messages(t.Context()) {
+			if err != nil || m.Attempt != 1 {
+				t.Errorf("got %+v, %v", m, err)
+			}
+			break
+		}
+	})
+}
+
+func TestAnEmptySelectionOfDeadLettersIsNotAll(t *testing.T) {
+	simulate(t, func(t *testing.T, c *client.Client) {
+		backlog(t, c, &tapedeckv1.CreateSubscriptionRequest{MaxDeliveryAttempts: 1, DeadLetterTopic: "dead"}, 1, 1, 0)
+		none := []*tapedeckv1.LetterPosition{}
+		_, err := c.DismissDeadLetters(t.Context(), "dead", none...)
+		expectInvalid(t, "positions", err)
+		_, err = c.Redrive(t.Context(), client.RedriveRequest{Topic: "dead", Positions: none})
+		expectInvalid(t, "positions", err)
+	})
+}
+
+// A signal's goroutine calls Close, and main exits when Run has returned.
+func TestRunReturnsAfterCloseHasFlushedItsHandlersPublishes(t *testing.T) {
+	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+		backlog(t, cluster.Client(), &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 1)
+		c := ownClient(t, cluster)
+		p := jobsProducer(t, c, client.WithLinger(time.Minute))
+		var closing sync.WaitGroup
+		defer closing.Wait()
+		var isStored atomic.Bool
+		err := subscriber(t, c).Run(t.Context(), func(ctx context.Context, _ *client.Message) error {
+			closing.Go(c.Close)
+			time.Sleep(time.Second)
+			return p.PublishAsync(ctx, &client.Message{}, func(_ client.Result, err error) { isStored.Store(err == nil) })
+		})
+		if err != nil || !isStored.Load() {
+			t.Errorf("Run has returned %v, and the message is stored: %v", err, isStored.Load())
 		}
 	})
 }

@@ -106,7 +106,7 @@ type Producer struct {
 	closed    bool
 	startErr  *Error // the last error that would end a call; see awaitReady
 
-	unreported unreportedFailures // since the last Flush
+	unreported unreportedError // since the last Flush
 }
 
 // waiting is a message without a result.

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
 )
 
@@ -15,7 +16,7 @@ type RedriveRequest struct {
 	To    string // the target topic; empty: each message's origin
 	// OnlyFailed delivers each message only to the subscription in which it failed.
 	OnlyFailed bool
-	// Positions names messages to republish even if a redrive has passed them. Empty: all that wait now.
+	// Positions names messages to republish even if a redrive has passed them. Nil: all that wait now.
 	Positions []*tapedeckv1.LetterPosition
 	// Max stops the redrive after so many messages, skipped ones included unless they are kept. 0: no limit.
 	Max int
@@ -91,6 +92,9 @@ func (c *Client) redriveStep(ctx context.Context, r *RedriveRequest, req *tapede
 
 // redriveRequests returns the first request for each position, or else for each partition with messages.
 func (c *Client) redriveRequests(ctx context.Context, r *RedriveRequest) (all []*tapedeckv1.RedriveRequest, _ error) {
+	if r.Positions != nil && len(r.Positions) == 0 {
+		return nil, fromModel(model.Invalid("positions", "is an empty list; pass nil for all dead letters"), false)
+	}
 	if r.To != "" { // the broker checks the target only when it has a message to copy
 		if _, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: r.To}); err != nil {
 			return nil, err

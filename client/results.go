@@ -50,13 +50,13 @@ func (p *Producer) finish(w waiting, result Result, err error) {
 	p.reported(w.number)
 }
 
-// unreportedFailures is the error for failed messages that had no callback.
-type unreportedFailures struct {
+// unreportedError is the error for failed messages that had no callback.
+type unreportedError struct {
 	count int
 	first error
 }
 
-func (e *unreportedFailures) add(err error) {
+func (e *unreportedError) add(err error) {
 	if e.count == 0 {
 		e.first = err
 	}
@@ -64,19 +64,19 @@ func (e *unreportedFailures) add(err error) {
 }
 
 // Error implements error.
-func (e *unreportedFailures) Error() string {
+func (e *unreportedError) Error() string {
 	return fmt.Sprintf("%d of the messages without a callback failed; the first: %v", e.count, e.first)
 }
 
 // Unwrap returns the first message's error.
-func (e *unreportedFailures) Unwrap() error { return e.first }
+func (e *unreportedError) Unwrap() error { return e.first }
 
 // withUnreported adds the failures that no caller has seen to err, and forgets them.
 func (p *Producer) withUnreported(err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	failures := p.unreported
-	p.unreported = unreportedFailures{}
+	p.unreported = unreportedError{}
 	if failures.count == 0 {
 		return err
 	}

@@ -20,7 +20,7 @@ const closeTimeout = 10 * time.Second
 func (c *Client) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	if lost, isLost := errors.AsType[*unreportedFailures](c.shutdown(ctx, closeTimeout)); isLost {
+	if lost, isLost := errors.AsType[*unreportedError](c.shutdown(ctx, closeTimeout)); isLost {
 		slog.Error("tapedeck: the client was closed with unpublished messages", "error", lost)
 	}
 }
@@ -44,8 +44,12 @@ func withTimeToFlush(ctx context.Context) (context.Context, context.CancelFunc) 
 
 func (c *Client) shutdown(ctx context.Context, grace time.Duration) error {
 	defer c.nodes.closeIdle()
-	subscribersErr := c.subscribers.stopAll(ctx, (*Subscriber).Shutdown)
-	producersErr := c.producers.stopAll(ctx, func(p *Producer, ctx context.Context) error { return p.close(ctx, grace) })
+	// A program often exits as soon as Run has returned, so what its handlers have published must be stored by then.
+	flush := func() {
+		_ = c.producers.each(func(p *Producer) error { return p.awaitResults(ctx) }) // closing them reports the errors
+	}
+	subscribersErr := c.subscribers.stopAll(func(s *Subscriber) error { return s.shutdown(ctx, flush) })
+	producersErr := c.producers.stopAll(func(p *Producer) error { return p.close(ctx, grace) })
 	return errors.Join(subscribersErr, producersErr)
 }
 
@@ -78,17 +82,24 @@ func (s *openSet[T]) remove(v T) {
 	s.open = slices.DeleteFunc(s.open, func(other T) bool { return other == v })
 }
 
-func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) error) error {
+func (s *openSet[T]) stopAll(stop func(T) error) error {
 	s.mu.Lock()
-	open := slices.Clone(s.open)
 	s.isClosed = true
 	s.mu.Unlock()
+	return s.each(stop)
+}
+
+// each calls f for all of them at once, and joins the errors.
+func (s *openSet[T]) each(f func(T) error) error {
+	s.mu.Lock()
+	open := slices.Clone(s.open)
+	s.mu.Unlock()
 	errs := make([]error, len(open))
-	var stopping sync.WaitGroup
+	var calls sync.WaitGroup
 	for i, v := range open {
-		stopping.Go(func() { errs[i] = stop(v, ctx) })
+		calls.Go(func() { errs[i] = f(v) })
 	}
-	stopping.Wait()
+	calls.Wait()
 	return errors.Join(errs...)
 }
 
@@ -97,10 +108,24 @@ func (s *openSet[T]) stopAll(ctx context.Context, stop func(T, context.Context) 
 // Meanwhile, other members get the messages that it has not started, and the partitions
 // without a running handler. A handler must not wait for Shutdown.
 //
-// If ctx ends first, Shutdown cancels the handlers' contexts and returns the error of ctx. The subscriber then leaves
-// without waiting for them. Shutdown also fails if the last acks were not confirmed.
+// If ctx ends first, Shutdown cancels the handlers' contexts, gives the subscriber two seconds to leave without them,
+// and returns the error of ctx. It also fails if the last acks were not confirmed. If ctx has already ended, the limit
+// is ten seconds.
 func (s *Subscriber) Shutdown(ctx context.Context) error {
+	ctx, cancel := withTimeToFlush(ctx)
+	defer cancel()
+	return s.shutdown(ctx, nil)
+}
+
+// lastLeave is the time for which a shutdown that has timed out still waits for its subscriber to leave.
+const lastLeave = 2 * time.Second
+
+// shutdown calls beforeLeave, unless that is nil, after the last handler.
+func (s *Subscriber) shutdown(ctx context.Context, beforeLeave func()) error {
 	s.mu.Lock()
+	if beforeLeave != nil {
+		s.beforeLeave = beforeLeave
+	}
 	wasUnused := !s.used
 	s.used = true
 	s.mu.Unlock()
@@ -113,6 +138,11 @@ func (s *Subscriber) Shutdown(ctx context.Context) error {
 	case <-s.ended:
 	case <-ctx.Done():
 		s.abandonAll(context.Cause(ctx))
+		// The process may exit next, and a session that expires uses an attempt of its messages.
+		select {
+		case <-s.ended:
+		case <-time.After(lastLeave):
+		}
 		return wrap(ctx.Err())
 	}
 	s.mu.Lock()

@@ -115,6 +115,7 @@ type Subscriber struct {
 	abandoned       int           // calls that are no longer waited for, and have not returned
 	changed         chan struct{} // see nextChange
 	stopping        bool          // see Shutdown
+	beforeLeave     func()        // may be nil; see shutdown
 	hasLeft         bool          // the loop has ended
 	assignment      assignmentCallbacks
 	assignmentEnded bool // see reportAllLost
@@ -194,6 +195,12 @@ func (s *Subscriber) leave() {
 	defer close(s.ended)
 	defer s.c.subscribers.remove(s)
 	s.reportAllLost()
+	s.mu.Lock()
+	beforeLeave := s.beforeLeave
+	s.mu.Unlock()
+	if beforeLeave != nil {
+		beforeLeave()
+	}
 	s.mu.Lock()
 	s.ending = true
 	s.s.Leave(s.c.now())

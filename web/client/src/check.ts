@@ -59,6 +59,11 @@ export function delay(max?: number): Check<number> {
   return (field, value) => amount(0, max)(field, typeof value === "number" ? Math.max(0, value) : value);
 }
 
+/** Is `delay` for a wait that may as well end early, such as a computed backoff. */
+export function waitUpTo(max: number): Check<number> {
+  return (field, value) => delay()(field, typeof value === "number" ? Math.min(max, value) : value);
+}
+
 /** A number that must be exact, such as a partition. */
 export function integer(field: string, value: unknown, min = 0, max = maxInt32): number {
   const number = amount(min, max)(field, value);

@@ -30,7 +30,7 @@ const synonyms: [names: RegExp, ...fields: string[]][] = [
   [/^(ttl|expires?(in|at)?|expiry|lifetime)$/, "ttl"],
   [/^(to|totopic|target|destination)$/, "to", "toTopic"],
   [/^onlyfailed(subscription)?$/, "onlyFailed", "onlyFailedSubscription"],
-  [/^(partition|offset)$/, "message"],
+  [/^(partition|offset|position|message)s?$/, "message"],
   [/^(ordering|partition)key$/, "key"],
   [/^(headers|messageattributes)$/, "attributes"],
   [/^(last|form|start)$/, "from"],

@@ -320,9 +320,10 @@ export class Member {
   }
 
   /** Gives `leave` only a moment more, so that an outage does not keep the process alive. */
-  limitLeave(): void {
-    void sleep(lastLeaveMs, this.#hasLeft.signal).then(() => this.#leaveLimit.abort());
+  async limitLeave(): Promise<void> {
     this.changed.notify();
+    await sleep(lastLeaveMs, this.#hasLeft.signal);
+    this.#leaveLimit.abort();
   }
 
   /** Runs a loop. If it fails, the subscriber fails, and the loops that share its controller stop. */

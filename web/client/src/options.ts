@@ -2,7 +2,7 @@
 
 import type { Interceptor } from "@connectrpc/connect";
 import { maxOffsetsPerRequest } from "./acks.js";
-import { amount, array, callback, delay, flag, kindOf, settings, signal, text, token } from "./check.js";
+import { amount, array, callback, flag, kindOf, maxInt32, settings, signal, text, token, waitUpTo } from "./check.js";
 import type { TapedeckError } from "./errors.js";
 
 /** For a field that is checked where it is used. */
@@ -210,10 +210,10 @@ export const batchOptions = settings<BatchOptions>("runBatch", {
 
 export const runOptions = settings<{ concurrency?: number }>("run", { concurrency: amount() });
 export const nackOptions = settings<{ delayMs?: number; error?: unknown }>("nack", {
-  delayMs: delay(3_600_000),
+  delayMs: waitUpTo(3_600_000),
   error: unchecked,
 });
-export const closeOptions = settings<{ timeoutMs?: number }>("Subscriber.close", { timeoutMs: delay() });
+export const closeOptions = settings<{ timeoutMs?: number }>("Subscriber.close", { timeoutMs: waitUpTo(maxInt32) });
 
 /** Checks the options of a method that takes only a signal, and returns that. */
 export function signalOf(owner: string, options: { signal?: AbortSignal } | undefined): AbortSignal | undefined {

@@ -266,8 +266,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
    * other members get the messages that have not started, and the partitions without a handler.
    *
    * With `timeoutMs`, it also waits for the ack or nack of the message in a `for await` body. When that time is up,
-   * it aborts the messages' signals and rejects. The subscriber then leaves without waiting for the handlers, and
-   * their messages use no attempt.
+   * it aborts the messages' signals, gives the subscriber two seconds to leave without the handlers, and rejects.
+   * Their messages use no attempt.
    */
   async close(options: { timeoutMs?: number } = {}): Promise<void> {
     const { timeoutMs } = closeOptions(unlessEvent(options));
@@ -283,7 +283,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
     if (ended.signal.aborted) return closed;
     this.#running.clear();
     this.#calls.abortAll();
-    this.#member.limitLeave();
+    // The process may exit next, and a session that expires uses an attempt of its messages.
+    await this.#member.limitLeave();
     throw new TapedeckError(
       Code.DeadlineExceeded,
       `the subscriber did not close within ${timeoutMs} ms; unconfirmed messages will be redelivered`,

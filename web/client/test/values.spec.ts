@@ -330,3 +330,35 @@ test("a producer that is closed with an aborted signal still flushes", async () 
   await Promise.all([published, producer.close({ signal: AbortSignal.abort() })]);
   expect(await stored()).toHaveLength(1);
 });
+
+test("a delay or timeout beyond its maximum means the maximum", async () => {
+  const { subscription } = await setUp(1);
+  const errors: unknown[] = [];
+  const subscriber = client.subscribe(subscription, { onError: (error) => errors.push(error) });
+  let closed: Promise<void> | undefined;
+  await subscriber.run((message) => {
+    closed = subscriber.close({ timeoutMs: Infinity });
+    message.nack({ delayMs: 7_200_000 });
+  });
+  await closed;
+  expect(errors).toEqual([]);
+});
+
+test("a subscriber has left when its close times out", async () => {
+  const { subscription } = await setUp(1);
+  const subscriber = client.subscribe(subscription);
+  const started = Promise.withResolvers<void>();
+  const running = subscriber.run((message) => {
+    started.resolve();
+    return setTimeout(60_000, undefined, { signal: message.signal });
+  });
+  await started.promise;
+  await expect(subscriber.close({ timeoutMs: 10 })).rejects.toThrow(/did not close/);
+  const { members } = await client.admin.getSubscription({ subscription });
+  expect(members).toEqual([]);
+  await running;
+});
+
+test("a list of dead letters is not taken for all of them", async () => {
+  await expectRefusals([[() => client.dismissDeadLetters("dead", untyped({ positions: [] })), /use message/]]);
+});

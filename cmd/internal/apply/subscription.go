@@ -255,6 +255,7 @@ func (s *subscription) request() call.Request {
 	}
 	if s.Push.URL == "" {
 		r.Settings.Push = model.Push{}
+		r.Settings.PushContentType = ""
 	}
 	return r
 }

@@ -7,7 +7,6 @@ import (
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
-	"connectrpc.com/connect/v2/connectinprocess"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tapedeck/tapedeck/core/model"
@@ -62,11 +61,11 @@ func (s *Server) mountAdapter(mux countedMux) {
 	}
 	connecthttp.Mount(mux, server, s.options()...)
 	if s.cfg.Adapter.PathPrefix != "" {
-		mux.handleRPC(s.cfg.Adapter.PathPrefix, s.adapterRoutes(connect.NewClient(connectinprocess.New(server))))
+		mux.handleRPC(s.cfg.Adapter.PathPrefix, s.adapterRoutes(server))
 	}
 }
 
-func (s *Server) adapterRoutes(client *connect.Client) http.HandlerFunc {
+func (s *Server) adapterRoutes(methods *connect.Server) http.HandlerFunc {
 	codec := jsonCodec()
 	codec.MarshalOptions.EmitDefaultValues = false
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -79,7 +78,7 @@ func (s *Server) adapterRoutes(client *connect.Client) http.HandlerFunc {
 			s.writeError(w, r, s.rpc.WireError(failure))
 			return
 		}
-		p := path{server: s, client: client, spec: route.Spec, body: route.Body, route: &route}
+		p := path{server: s, methods: methods, spec: route.Spec, body: route.Body, route: &route}
 		if err := p.resolveTypes(route.Spec.Schema.(protoreflect.MethodDescriptor)); err != nil {
 			s.writeError(w, r, err)
 			return

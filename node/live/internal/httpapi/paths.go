@@ -15,7 +15,6 @@ import (
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
-	"connectrpc.com/connect/v2/connectinprocess"
 	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -29,7 +28,7 @@ import (
 // path is one plain HTTP path of the schema's annotations.
 type path struct {
 	server  *Server
-	client  *connect.Client
+	methods *connect.Server
 	spec    connect.Spec
 	input   protoreflect.MessageType
 	output  protoreflect.MessageType
@@ -50,7 +49,6 @@ type bind struct {
 // same services: POST /v1/topics/{topic}/publish and the like. Only what the
 // schema uses is understood: one pattern per method, body "*" or none.
 func (s *Server) mountPaths(mux connecthttp.ServeMux) {
-	client := connect.NewClient(connectinprocess.New(s.client))
 	for spec := range s.client.Specs() {
 		method, ok := spec.Schema.(protoreflect.MethodDescriptor)
 		if !ok {
@@ -65,7 +63,7 @@ func (s *Server) mountPaths(mux connecthttp.ServeMux) {
 			// The schema is compiled in and a test mounts it.
 			panic(fmt.Sprintf("HTTP annotation of %s: %v", spec.Procedure, err))
 		}
-		p.server, p.client = s, client
+		p.server, p.methods = s, s.client
 		s.served.Paths = append(s.served.Paths, p.shown)
 		mux.Handle(p.pattern, p)
 	}
@@ -152,9 +150,6 @@ func sendsJSON(r *http.Request) bool {
 func (p *path) respond(w http.ResponseWriter, r *http.Request, codec compactJSON) {
 	res, err := p.call(r)
 	if err != nil {
-		if authored, ok := errors.AsType[*connect.Error](err); ok {
-			err = rebuild(authored)
-		}
 		p.server.writeError(w, r, err)
 		return
 	}
@@ -232,7 +227,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 	res := p.output.New().Interface()
 	ctx = context.WithValue(ctx, routeClientKey{}, r.RemoteAddr)
 	ctx = clientinfo.WithRequest(ctx, r)
-	return res, p.client.CallUnary(ctx, p.spec, req.Interface(), res)
+	return res, callUnary(ctx, p.methods, p.spec, req.Interface(), res)
 }
 
 type routeClientKey struct{}
@@ -269,14 +264,4 @@ func readBody(r *http.Request) ([]byte, error) {
 		return body, err
 	}
 	return admission.Inflate(r.Context(), body)
-}
-
-// rebuild makes an error that came through a client this node's own, or it would
-// leave without its text.
-func rebuild(e *connect.Error) *connect.Error {
-	out := connect.NewError(e.Code(), e.Message()).WithCause(e)
-	for _, d := range e.Details() {
-		out = out.WithDetail(d)
-	}
-	return out
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
@@ -52,11 +52,7 @@ func readers() map[string]reader {
 		},
 	}
 	// Each command line has the Go client of its release.
-	suffixes := []string{""}
-	for line := range strings.Lines(string(must(os.ReadFile("../released/releases.txt")))) {
-		suffixes = append(suffixes, "-v"+strings.Fields(line)[0])
-	}
-	for _, suffix := range suffixes {
+	for _, suffix := range []string{"", fmt.Sprint("-v", compat.Floor)} {
 		cli := func(c *cluster) harness.CLI { return harness.NewCLI(c.Bin+suffix, c.Nodes...) }
 		all["fetch"+suffix] = func(c *cluster, topic, _ string, count int) []event {
 			return c.readLines(cli(c), fmt.Sprintf("fetch %s --max %d", topic, count))

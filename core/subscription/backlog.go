@@ -26,10 +26,21 @@ type backlog struct {
 	surplus    map[partitionKey]bool     // see key_share.go; nil if no rule applies
 	keyLeases  map[partitionKey]int      // likewise
 	supply     *supply                   // nil until needed, and after a pull has reported a read
+
+	hasUnreceived bool // some member has such leases
 }
 
 // backlogSummaries caches a backlog for each kind of terms.
 type backlogSummaries struct{ all, early, untried *backlog }
+
+// forgetUnreceived follows an extension, which can show that a client has received a message after all.
+func (s *backlogSummaries) forgetUnreceived() {
+	for _, b := range []*backlog{s.all, s.early, s.untried} {
+		if b != nil && b.hasUnreceived {
+			*s = backlogSummaries{}
+		}
+	}
+}
 
 type memberBacklog struct {
 	leased       uint64
@@ -141,6 +152,7 @@ func (b *backlog) addLeases(d *sharedDelivery, p notedPartition, t *terms) (leas
 		mb.leased += l.Count()
 		if d.isUnreceived(&l) {
 			mb.unreceived += l.Count()
+			b.hasUnreceived = true
 		} else {
 			mb.bytes += uint64(l.Bytes) * l.Count()
 		}

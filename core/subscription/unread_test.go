@@ -104,6 +104,16 @@ func TestANewStreamsLimitCountsOnlyWhatItsClientHasRead(t *testing.T) {
 	s.wantGave(s.take(4), got{2, 1})
 	s.wantGave(s.take(4))
 
+	// An extension can arrive after the next stream has begun.
+	s = newStream(t, model.SubscriptionSettings{})
+	s.limit = 2
+	s.extendNamed(s.take(1), 0, time.Minute)
+	second := s.take(2)
+	s.opened = 0
+	s.take(0)
+	s.extendNamed(second, 1, time.Second)
+	s.wantGave(s.take(4))
+
 	// A client that extends nothing may have read all of them.
 	s = newStream(t, model.SubscriptionSettings{})
 	s.limit = 2

@@ -130,7 +130,7 @@ func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.at.Partition, d.at.Offset,
 					other.at.Partition, other.at.Offset)
 			}
-			if s == by && p.mustBeLeased(other) {
+			if s == by && p.mustBeLeased(other) && other.countsToward(d) {
 				own++
 			}
 		}

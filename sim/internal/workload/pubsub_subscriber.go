@@ -50,6 +50,9 @@ type received struct {
 	delivery    uint64
 	member      model.MemberID
 	leasedUntil time.Duration // at least
+	stream      uint64
+	pulledFrom  time.Duration // the start of its pull's first try
+	extendedAt  time.Duration // when the library's first extension was confirmed; 0: never
 	unread      bool
 	running     bool
 	message     *subscribedMessage
@@ -158,7 +161,7 @@ func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.D
 			for i, end := view.Span(r.From, r.To); i < end; i++ {
 				d := &received{at: call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)},
 					generation: result.Generation, delivery: result.Delivery, member: q.Member,
-					leasedUntil: leaseFrom(began), unread: true}
+					leasedUntil: leaseFrom(began), stream: s.stream, pulledFrom: began, unread: true}
 				if key, _ := view.Entry(i); s.load.sub.Settings.KeyOrdered && key != keyless {
 					d.key = key
 				}
@@ -322,8 +325,23 @@ func refusalOf(result call.ClientResult, d *received) call.Refusal {
 func (s *subscriber) extend() {
 	read := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return d.unread })
 	for _, batch := range byGeneration(read) {
-		s.changeLeases(batch, pubsubLease, s.noteExtension(batch))
+		noteExtension := s.noteExtension(batch)
+		s.changeLeases(batch, pubsubLease, func(ok bool) {
+			noteExtension(ok)
+			for _, d := range batch {
+				if ok && d.extendedAt == 0 {
+					d.extendedAt = s.world.Loop.Now
+				}
+			}
+		})
 	}
+}
+
+// countsToward reports whether a message must count toward the flow control of a later one's pull. The manual says that
+// a message of an old stream counts once the client has extended its lease.
+func (d *received) countsToward(later *received) bool {
+	wasExtended := d.extendedAt != 0 && d.extendedAt < later.pulledFrom
+	return d.stream == later.stream || wasExtended
 }
 
 func (s *subscriber) extendUnread() {

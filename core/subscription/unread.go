@@ -41,7 +41,9 @@ func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *receiptTrac
 // noteSequence takes the sequence number of a member's pull, before it is granted. Each stream starts at its own
 // opening time and counts up by one, so a larger step is the first pull of another stream.
 func (d *sharedDelivery) noteSequence(h group.Host, c *competing, req *call.Grant, t *terms) {
-	if c.client == nil || req.PullSequence <= c.sequence+1 {
+	// A new leader can have recorded a delivery whose grant came from the previous one.
+	latest := max(c.sequence, d.st.Member(req.Member).Sequence())
+	if c.client == nil || req.PullSequence <= latest+1 {
 		return
 	}
 	c.client.Reconnected()

@@ -122,6 +122,21 @@ func TestANewStreamsLimitCountsOnlyWhatItsClientHasRead(t *testing.T) {
 	s.wantGave(s.take(4))
 }
 
+func TestAFailoverWithinAPullIsNoNewStream(t *testing.T) {
+	s := newStream(t, model.SubscriptionSettings{})
+	s.stated = call.ConsumerPubSubStream
+	s.limit = 3
+	s.extendNamed(s.take(1), 0, time.Minute)
+	s.extendNamed(s.take(2), 1, time.Minute)
+	s.take(0) // the grant
+	s.failover()
+	req := s.detachedRead(s.sequence, 2, 3)
+	req.Buffered = call.Buffered{On: true, Stream: s.opened}
+	req.Consumer = s.stated
+	s.wantGave(must[*call.Delivered](s.bench, req), got{2, 1})
+	s.wantGave(s.take(5))
+}
+
 func TestANewLeaderKnowsThatAClientExtendsOnReceipt(t *testing.T) {
 	s := newStream(t, model.SubscriptionSettings{})
 	s.stated = call.ConsumerPubSubStream

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"math"
 	"strings"
 	"sync"
@@ -158,6 +159,26 @@ func TestAFailureWithoutACallbackFailsTheNextFlush(t *testing.T) {
 		publishThree()
 		expectThree(p.Close(t.Context()))
 	})
+}
+
+func TestCloseLogsAFailureWithoutACallback(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // slog's default logger writes there
+	apptest.Run(t, apptest.Options{}, func(t *testing.T, cluster *apptest.Cluster) {
+		backlog(t, cluster.Client(), &tapedeckv1.CreateSubscriptionRequest{}, 1, 1, 0)
+		var isDown atomic.Bool
+		c := unreachableClient(t, cluster, &isDown)
+		p := jobsProducer(t, c)
+		isDown.Store(true)
+		if err := p.PublishAsync(t.Context(), &client.Message{}, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+	})
+	if !strings.Contains(logged.String(), "1 of the messages without a callback failed") {
+		t.Errorf("logged %q", logged.String())
+	}
 }
 
 func TestPublishAsyncCopiesAReusedBuffer(t *testing.T) {

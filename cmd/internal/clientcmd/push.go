@@ -17,7 +17,7 @@ import (
 type pushFlags struct {
 	PushURL         *string `name:"push-url" help:"POST messages to this URL (empty: stop)." placeholder:"URL" clears:""`
 	PushFormat      *string `help:"Body: json (default), raw, pubsub or pubsub-metadata." placeholder:"FORMAT"`
-	PushContentType *string `help:"Content-Type of a raw body (empty: binary)." placeholder:"TYPE" clears:""`
+	PushContentType *string `help:"Content-Type of raw pushes (empty: default)." placeholder:"TYPE" clears:""`
 	PushSecretFile  *string `help:"File with a whsec_ signing secret (empty: unsigned)." placeholder:"FILE" clears:""`
 	PushConcurrency *uint32 `help:"Maximum push requests in flight (default: 16)." placeholder:"N"`
 }

@@ -395,6 +395,8 @@ func TestAnEmptySelectionOfDeadLettersIsNotAll(t *testing.T) {
 		none := []*tapedeckv1.LetterPosition{}
 		_, err := c.DismissDeadLetters(t.Context(), "dead", none...)
 		expectInvalid(t, "positions", err)
+		_, err = c.DismissDeadLetters(t.Context(), "dead")
+		expectInvalid(t, "positions", err)
 		_, err = c.Redrive(t.Context(), client.RedriveRequest{Topic: "dead", Positions: none})
 		expectInvalid(t, "positions", err)
 	})

@@ -13,15 +13,20 @@ import (
 // RedriveRequest selects the dead letters to republish, and their receivers.
 type RedriveRequest struct {
 	Topic string // the dead-letter topic
-	To    string // the target topic; empty: each message's origin
-	// OnlyFailed delivers each message only to the subscription in which it failed.
+	// To is a topic whose subscriptions and readers all get the messages. If it is empty, each message returns to its
+	// origin, where only the subscription in which it failed gets it.
+	To string
+	// OnlyFailed states the default, and so cannot be combined with To.
+	//
+	// Deprecated: Leave To empty.
 	OnlyFailed bool
-	// Positions names messages to republish even if a redrive has passed them. Nil: all that wait now.
+	// Positions names messages to republish even if they do not wait. Nil: all that wait now.
 	Positions []*tapedeckv1.LetterPosition
-	// Max stops the redrive after so many messages, skipped ones included unless they are kept. 0: no limit.
+	// Max stops the redrive after it has republished so many messages. 0: no limit.
 	Max int
-	// KeepSkipped leaves the messages that cannot be republished waiting, so the next redrive tries them again.
-	// Without it, they count as dismissed.
+	// KeepSkipped states the default.
+	//
+	// Deprecated: Messages that cannot be republished always keep waiting.
 	KeepSkipped bool
 	// DryRun reports what the redrive would do now, and changes nothing.
 	DryRun bool
@@ -34,17 +39,15 @@ type RedriveRequest struct {
 type RedriveResult struct{ Redriven, Skipped int }
 
 // Redrive has the broker republish dead letters, each exactly once. After an interruption, a new
-// call without Positions continues with those that still wait.
+// call without Positions continues with those that still wait. A letter waits until its copy is stored, so a
+// skipped one keeps waiting.
 func (c *Client) Redrive(ctx context.Context, r RedriveRequest) (result RedriveResult, err error) {
-	left := func() int {
-		if r.KeepSkipped { // kept messages would use up the limit of every later redrive
-			return r.Max - result.Redriven
-		}
-		return r.Max - result.Redriven - result.Skipped
-	}
+	left := func() int { return r.Max - result.Redriven } // skipped messages would use up every later redrive's limit
 	run := func(req *tapedeckv1.RedriveRequest) error {
-		req.Topic, req.ToTopic, req.OnlyFailedSubscription = r.Topic, r.To, r.OnlyFailed
-		req.KeepSkipped = r.KeepSkipped
+		req.Topic, req.ToTopic = r.Topic, r.To
+		// Nodes of release 0.7.0 have other defaults.
+		req.OnlyFailedSubscription = r.To == "" || r.OnlyFailed
+		req.KeepSkipped = true
 		for r.Max <= 0 || left() > 0 {
 			req.MaxMessages = uint32(min(max(left(), 0), 1000))
 			// An attempt that has lost against another one may still read its request.
@@ -115,7 +118,7 @@ func (c *Client) redriveRequests(ctx context.Context, r *RedriveRequest) (all []
 	return all, err
 }
 
-// GetRedriveState counts the dead letters that wait for a redrive, and tells whether given ones do.
+// GetRedriveState counts the dead letters that wait for a redrive, and returns the states of given ones.
 func (c *Client) GetRedriveState(ctx context.Context, r *tapedeckv1.GetRedriveStateRequest,
 ) (*tapedeckv1.GetRedriveStateResponse, error) {
 	return query(ctx, c, session.Route{},

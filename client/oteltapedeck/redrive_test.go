@@ -41,9 +41,9 @@ func TestARedrivenMessageKeepsItsTrace(t *testing.T) {
 			return nil
 		}))
 	}()
-	for i, onlyFailed := range []bool{false, true} {
+	for i, to := range []string{"orders", ""} {
 		must(c.Fetch(ctx, client.FetchRequest{Topic: "dead", Offset: uint64(i), Wait: 30 * time.Second}))
-		must(c.Redrive(ctx, client.RedriveRequest{Topic: "dead", OnlyFailed: onlyFailed}))
+		must(c.Redrive(ctx, client.RedriveRequest{Topic: "dead", To: to}))
 	}
 	for i := range 3 {
 		select {

@@ -11,15 +11,15 @@ func TestDryRunAndDismissal(t *testing.T) {
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "topic create orders --replicas 1")
 	s.ok("", "subscription create orders/mail --max-attempts 1 --dead-letter-topic dead")
-	// A request passes at most 1,000 letters.
+	// A request takes at most 1,000 letters.
 	s.ok(strings.Repeat("x\n", 1002), "pub dead --attribute tapedeck.dead-letter.topic=orders "+
 		"--attribute tapedeck.dead-letter.subscription=orders/mail")
 	s.ok("stray\n", "pub dead")
 	s.ok("", "dlq list dead --max 1", "SUBSCRIPTION", "orders/mail")
 
-	s.ok("", "dlq redrive dead --dry-run", "would send 1002 messages back", "1002 to every subscription of orders",
+	s.ok("", "dlq redrive dead --dry-run", "would send 1002 messages back", "1002 to subscription orders/mail",
 		"would skip 1", "0/1002")
-	s.ok("", "dlq redrive dead --dry-run --only-failed --max 3", "3 to subscription orders/mail")
+	s.ok("", "dlq redrive dead --dry-run --to orders --max 3", "3 to every subscription of orders")
 	s.ok("", "subscription get orders/mail --json", `"waiting":"1003"`)
 
 	s.fails("dlq dismiss dead", "--all")
@@ -76,7 +76,8 @@ func TestRedriveAfterAFilterChange(t *testing.T) {
 	const reason = `the filter of subscription "orders/mail" rejects it: 0/0 0/1`
 	s.ok("", "dlq redrive dead --only-failed --dry-run", "1 to subscription orders/mail", "would skip 2", reason)
 	s.fails("dlq redrive dead --only-failed", "1 message republished, 2 skipped", reason)
-	s.ok("", "dlq redrive dead --dry-run", "would send 2", "warning: subscription orders/mail does not receive")
+	s.ok("", "dlq redrive dead --dry-run --to orders", "would send 2",
+		"warning: subscription orders/mail does not receive")
 
 	s.ok("", "subscription update orders/mail --filter true")
 	s.ok("", "dlq redrive dead --only-failed", "sent 2 messages back")

@@ -79,8 +79,8 @@ func TestDeadLettersAndBack(t *testing.T) {
 
 	s.ok("", "dlq redrive dead", "sent 1 message back")
 	s.ok("", "dlq redrive dead", "sent 0 messages back") // it remembers
-	s.ok("", "dlq list dead", "2         passed   ann")
-	s.ok("", "dlq list dead --json", `"tapedeck.dead-letter.attempts"`, `"redrive":"passed"`)
+	s.ok("", "dlq list dead", "2         redriven  ann")
+	s.ok("", "dlq list dead --json", `"tapedeck.dead-letter.attempts"`, `"redrive":"redriven"`)
 	back := s.ok("", "sub orders/mail --max 1 --json", `"bad"`)
 	if strings.Contains(back, "tapedeck.dead-letter.") {
 		t.Fatalf("it still says that it is a dead letter:\n%s", back)
@@ -94,7 +94,7 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s.ok("", "topic create dead --replicas 1")
 	s.ok("", "topic create there --replicas 1 --max-message-bytes 1024")
 	s.ok("", "subscription create there/s --max-attempts 1 --dead-letter-topic dead")
-	letter := " --attribute tapedeck.dead-letter.topic="
+	letter := " --attribute tapedeck.dead-letter.subscription=there/s --attribute tapedeck.dead-letter.topic="
 	s.ok("first\n", "pub dead"+letter+"gone")
 	s.ok("second\n", "pub dead"+letter+"there")
 	s.ok("third\n", "pub dead")
@@ -104,8 +104,8 @@ func TestALetterWithoutATopicIsPassedOver(t *testing.T) {
 	s.fails("dlq redrive dead", "2 messages republished, 3 skipped and left in dead",
 		`topic "gone" has no subscription that sends dead letters here: 0/0`, "(no source topic attribute): 0/2", ": 0/3\n",
 		"they still wait", "tapedeck dlq dismiss dead PARTITION/OFFSET")
-	s.ok("", "sub there/check --create --max 2", "second", "fifth")
-	s.ok("", "dlq list dead", "no topic", "passed")
+	s.ok("", "sub there/s --max 2", "second", "fifth")
+	s.ok("", "dlq list dead", "no topic", "redriven")
 	s.fails("dlq redrive dead", "0 messages republished, 3 skipped")
 
 	s.fails("dlq redrive dead --to gone", `topic "gone" does not exist`)

@@ -34,16 +34,6 @@ func TestNoCommandSilentlyEndsTheCountOfWaitingLetters(t *testing.T) {
 	}
 }
 
-func TestADryRunSaysWhoElseGetsTheCopies(t *testing.T) {
-	t.Parallel()
-	s := withWaitingLetters(t, 1)
-	s.ok("x\n", "pub orders")
-	s.ok("", "dlq dismiss dead --all")
-	s.ok("", "subscription skip orders/mail 0/0")
-	s.ok("", "sub dead/look --create --max 2") // waits for the letter
-	s.ok("", "dlq redrive dead --only-failed --dry-run", "Kafka consumer groups")
-}
-
 func TestALimitedListSaysSoAndPrefersWaitingLetters(t *testing.T) {
 	t.Parallel()
 	s := withWaitingLetters(t, 300)
@@ -51,7 +41,7 @@ func TestALimitedListSaysSoAndPrefersWaitingLetters(t *testing.T) {
 	s.ok("", "dlq dismiss dead --all")
 	s.ok("new\n", "pub dead --attribute tapedeck.dead-letter.topic=orders")
 	list := s.ok("", "dlq list dead --max 3", "limited to 3 letters")
-	if strings.Count(list, " passed ") != 2 || strings.Count(list, " waiting ") != 1 {
+	if strings.Count(list, " dismissed ") != 2 || strings.Count(list, " waiting ") != 1 {
 		t.Errorf("the list is:\n%s", list)
 	}
 	if list = s.ok("", "dlq list dead --max 301"); strings.Contains(list, "--max") {

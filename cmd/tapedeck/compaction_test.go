@@ -67,7 +67,7 @@ func TestReadingACompactedTopic(t *testing.T) {
 		s.ok("", "subscription create c/"+mode+" --mode "+mode)
 		s.matches("sub c/"+mode, all)
 		s.ok("", "subscription get --json c/"+mode, `"cursor":"9"`)
-		s.ok("", "subscription seek c/"+mode+" 3")
+		s.ok("", "subscription seek c/"+mode+" 3 --yes")
 		s.matches("sub --max 1 c/"+mode, "^0/5\t")
 	}
 	want := s.ok("", "fetch c --json", `"tombstone":true`)
@@ -200,7 +200,7 @@ func TestRedriveIntoACompactedTopic(t *testing.T) {
 	s.ok("", "subscription create c/new")
 	s.matches("sub c/new --max 2 --format payload", "^b2\na2\n$")
 
-	if out := s.ok("", "dlq redrive dead 0/0 0/1"); strings.Count(out, "revives the key") != 1 {
+	if out := s.ok("", "dlq redrive dead 0/0 0/1 --to c"); strings.Count(out, "revives the key") != 1 {
 		t.Errorf("want one warning:\n%s", out)
 	}
 	if out := s.ok("", "dlq redrive dead 0/0 --to t"); strings.Contains(out, "warning") {
@@ -221,5 +221,24 @@ func TestCompactedDeadLetterTopic(t *testing.T) {
 	s.ok("b=1\na=1\na=2\n", "pub c --key-separator = --attribute tapedeck.dead-letter.topic=t")
 	s.awaitCompacted("3")
 	s.fails("dlq redrive c 0/1", "no message at offset 1")
-	s.ok("", "dlq redrive c", "sent 2 messages back")
+	s.ok("", "dlq redrive c --to t", "sent 2 messages back")
+}
+
+func TestAnExportOfACompactedTopicKeepsPartitionsAndLatestValues(t *testing.T) {
+	n := startDeletingNode(t)
+	n.ok("", "topic create dead --replicas 1")
+	n.ok("", "topic create c --replicas 1 --cleanup compact")
+	n.ok("", "subscription create c/failed --max-attempts 1 --dead-letter-topic dead")
+	n.ok("a=old\nb=hashed\n", "pub c --key-separator =")
+	n.ok("a=chosen\n", "pub c --key-separator = --partition 0")
+	n.ok("a=old\n", "pub dead --key-separator = --attribute tapedeck.dead-letter.topic=c "+
+		"--attribute tapedeck.dead-letter.subscription=c/failed")
+	n.ok("", "dlq redrive dead")
+	n.awaitCompacted("4")
+	noError(t, n.cluster.Stop("n1"))
+	out, report := export(t, 0, n.dir, "--topic", "c")
+	want := regexp.MustCompile(`^.*"payload":"hashed".*Z"}\n.*"payload":"chosen".*"partitionChosen":true}\n$`)
+	if !want.MatchString(out) || !strings.Contains(report, "offsets 3 to 3 are left out") {
+		t.Errorf("got:\n%s%s", out, report)
+	}
 }

@@ -52,7 +52,7 @@ var commandExamples = map[string][]string{
 	"group reset":         {"tapedeck group reset mail orders earliest --dry-run"},
 	"dlq redrive": {
 		"tapedeck dlq redrive orders.dead --dry-run",
-		"tapedeck dlq redrive orders.dead 0/17 --only-failed",
+		"tapedeck dlq redrive orders.dead 0/17",
 	},
 	"apply":           {"tapedeck apply -f team-a.yaml --dry-run"},
 	"cluster recover": {"tapedeck cluster recover --lost n2,n3"},

@@ -48,15 +48,15 @@ func TestRedriveRepeatsNothingAndCanTargetTheFailedSubscription(t *testing.T) {
 	s.ok("a\nb\nc\n", "pub dead --attribute tapedeck.dead-letter.topic=t "+
 		"--attribute tapedeck.dead-letter.subscription=t/failed")
 	s.ok("", "dlq redrive dead 0/1 --only-failed", "sent 1 message back")
-	s.matches("dlq list dead", `(?s)waiting.*passed.*waiting`)
+	s.matches("dlq list dead", `(?s)waiting.*redriven.*waiting`)
 	s.ok("", "dlq redrive dead --only-failed --max 1", "sent 1 message back")
-	s.ok("", "dlq redrive dead", "sent 1 message back")
+	s.ok("", "dlq redrive dead --to t", "sent 1 message back")
 	s.matches("sub t/failed --max 3 --format payload", "^b\na\nc\n$")
 	s.matches("sub t/s --max 1 --format payload", "^c\n$")
 
 	// Earlier releases kept their progress in a subscription.
 	s.ok("d\ne\n", "pub dead --attribute tapedeck.dead-letter.topic=t")
 	s.ok("", "sub dead/redrive --create --max 4")
-	s.ok("", "dlq redrive dead", "sent 1 message back")
+	s.ok("", "dlq redrive dead --to t", "sent 1 message back")
 	s.matches("sub t/s --max 1 --format payload", "^e\n$")
 }

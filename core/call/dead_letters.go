@@ -7,7 +7,22 @@ import (
 
 const countingDeadLetters = "counting lost dead letters"
 
-// DismissDeadLetters passes the next waiting dead letters of one partition without republishing them.
+// LetterStates names the feature of cluster version 8 that records what became of each dead letter.
+const LetterStates = "the states of dead letters"
+
+// LetterState says what became of a dead letter. Its numbers travel between nodes.
+type LetterState uint8
+
+// The values of LetterState.
+const (
+	// LetterHandled is a letter that was redriven or dismissed before cluster version 8, or a position without one.
+	LetterHandled   LetterState = iota
+	LetterWaiting               // also while its copy is being sent
+	LetterRedriven              // its copy is stored
+	LetterDismissed             // and not redriven since
+)
+
+// DismissDeadLetters ends the wait of the next dead letters of one partition without republishing them.
 type DismissDeadLetters struct {
 	Topic     string
 	Partition model.Partition
@@ -23,7 +38,7 @@ type DeadLettersDismissed struct {
 
 func (c *DismissDeadLetters) client() *row { return rowOf(c) }
 
-// DeadLetterStatus describes the dead letters of a partition or topic that no redrive or dismissal has passed, and for
+// DeadLetterStatus describes the dead letters of a partition or topic that were neither redriven nor dismissed, and for
 // which no subscription of that topic is responsible.
 type DeadLetterStatus struct {
 	Waiting uint64

@@ -3,23 +3,22 @@ package call
 import "github.com/tapedeck/tapedeck/core/model"
 
 // RedriveSubscription is the subscription of a dead-letter topic in which the clients of earlier
-// releases recorded their progress. Offsets below its cursors count as passed.
+// releases recorded their progress. Offsets below its cursors count as handled.
 const RedriveSubscription = "redrive"
 
-// Redrive republishes the next dead letters of one partition that no redrive has passed.
+// Redrive republishes the next waiting dead letters of one partition.
 type Redrive struct {
 	Topic       string
 	Partition   model.Partition
 	End         model.Offset  // stop before this offset; 0: the end of the log
-	Only        *model.Offset // republish only this message, even if it was passed
+	Only        *model.Offset // republish only this message, even if it does not wait
 	MaxMessages uint32        // 0: 1,000, which is also the maximum
-	To          string        // the target topic; empty: each message's origin
-	OnlyFailed  bool          // deliver each message only to the subscription in which it failed
-	// DryRun reports the outcome and changes nothing. The next dry run continues with Start at the result's Next.
-	DryRun bool
-	Start  model.Offset // leave the messages before this offset alone
-	// KeepSkipped leaves skipped messages waiting. The next call continues with Start, as after a dry run.
-	KeepSkipped bool
+	// To is a topic whose readers all get the messages. Empty: only the subscription in which a message failed gets it.
+	To     string
+	DryRun bool // report the outcome and change nothing
+	// Start leaves the messages before this offset alone. A caller continues at the result's Next, because skipped
+	// messages keep waiting.
+	Start model.Offset
 }
 
 // RedriveResult is the outcome of one Redrive.
@@ -38,8 +37,7 @@ type RedriveTarget struct {
 	Messages uint32
 }
 
-// SkippedLetter is a message that cannot be republished. It counts as passed, unless it was named or
-// the Redrive has KeepSkipped.
+// SkippedLetter is a message that cannot be republished. Its state does not change.
 type SkippedLetter struct {
 	Offset model.Offset
 	Reason string
@@ -54,7 +52,7 @@ type GetRedrive struct {
 // GetRedriveResult answers GetRedrive.
 type GetRedriveResult struct {
 	Waiting uint64
-	Passed  []bool // one per position
+	States  []LetterState // one per position
 	Backlog DeadLetterBacklog
 }
 

@@ -243,7 +243,7 @@ func partitionRequests() []row {
 			effect: reads, repeatable: always, wait: noWait},
 		{call: is[ImportLog](), kind: 104, since: v2, response: is[ImportLog](),
 			effect: writes, repeatable: always, wait: noWait},
-		{call: is[Transfer](), kind: 180, since: v3, response: is[Transferred](),
+		{call: is[Transfer](), kind: 180, since: v3, response: is[Transferred](), fields: transferFields(),
 			effect: writes, repeatable: never, wait: noWait},
 		{call: is[ListOpen](), kind: 182, since: v3, response: is[OpenOffsets](), fields: listOpenFields(),
 			effect: reads, repeatable: always, wait: noWait},

@@ -18,6 +18,36 @@ type Transfer struct {
 	Again   bool         // accept offsets that are closed already
 	Batches []Outgoing
 	Catalog uint64 // a catalog version that has the batches' topics
+
+	// Letters are the dead letters that the batches copy. They too must be open, and stay so until the batches are stored.
+	Letters   []CopiedLetter
+	Dismisses bool // Offsets are dead letters that need no redrive
+}
+
+// CopiedLetter is a dead letter, and the destination of its copy.
+type CopiedLetter struct {
+	Offset    model.Offset
+	Topic     model.TopicID
+	Partition model.Partition
+}
+
+// CodeCopiedLetter encodes or decodes a CopiedLetter.
+func CodeCopiedLetter(c *wire.Codec, l *CopiedLetter) {
+	wire.Uint(c, &l.Offset)
+	wire.Uint(c, &l.Topic)
+	wire.Uint(c, &l.Partition)
+}
+
+// TransferFields lists the tagged fields of a Transfer. A partition's command shares their tags.
+func TransferFields() tagged.Fields[*Transfer] {
+	codeLetters := func(c *wire.Codec, letters *[]CopiedLetter) { wire.Slice(c, letters, CodeCopiedLetter) }
+	return tagged.Of(
+		tagged.List(60, LetterStates, compat.V8, func(m *Transfer) *[]CopiedLetter { return &m.Letters }, codeLetters),
+		tagged.Value(61, LetterStates, compat.V8, func(m *Transfer) *bool { return &m.Dismisses }, (*wire.Codec).Bool))
+}
+
+func transferFields() tagged.Fields[any] {
+	return tagged.Within(from(func(m *Transfer) *Transfer { return m }), TransferFields())
 }
 
 // Outgoing is a batch without a producer, and its destination.
@@ -40,19 +70,26 @@ type ListOpen struct {
 	Lost bool
 	// DeadLetters asks for OpenOffsets.DeadLetters, whatever the range.
 	DeadLetters bool
+	States      bool // asks for OpenOffsets.States
 }
 
 func listOpenFields() tagged.Fields[any] {
 	lost := from(func(m *ListOpen) *bool { return &m.Lost })
 	letters := from(func(m *ListOpen) *bool { return &m.DeadLetters })
+	states := from(func(m *ListOpen) *bool { return &m.States })
 	return tagged.Of(
+		tagged.Value(60, LetterStates, compat.V8, states, (*wire.Codec).Bool),
 		tagged.Value(1, "listing lost scheduled messages", compat.V4, lost, (*wire.Codec).Bool),
 		tagged.Value(50, countingDeadLetters, compat.V7, letters, (*wire.Codec).Bool))
 }
 
 func openOffsetsFields() tagged.Fields[any] {
 	letters := from(func(m *OpenOffsets) *DeadLetterStatus { return &m.DeadLetters })
-	return tagged.Of(tagged.Value(50, countingDeadLetters, compat.V7, letters, codeDeadLetterStatus))
+	states := from(func(m *OpenOffsets) *[]LetterState { return &m.States })
+	codeStates := func(c *wire.Codec, states *[]LetterState) { wire.Slice(c, states, wire.Uint[LetterState]) }
+	return tagged.Of(
+		tagged.Value(50, countingDeadLetters, compat.V7, letters, codeDeadLetterStatus),
+		tagged.List(60, LetterStates, compat.V8, states, codeStates))
 }
 
 // OpenOffsets answers ListOpen.
@@ -63,6 +100,7 @@ type OpenOffsets struct {
 	Sending       bool   // a transfer's batches are not all stored yet
 	Problem       string // why transfers make no progress, if they do not
 	DeadLetters   DeadLetterStatus
+	States        []LetterState // one for each offset of Among
 }
 
 // CreateStaging is the metadata command that gives a topic its staging topic, unless it has one.

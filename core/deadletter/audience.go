@@ -1,8 +1,11 @@
 package deadletter
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -27,6 +30,16 @@ func Audience(name string) model.Sequence {
 func IsPrivate(producer model.ProducerID, sequence model.Sequence) bool {
 	isCopy := producer >= FirstCopyProducer // in a client's batch the sequence is a real one
 	return isCopy && sequence >= AudienceSpan
+}
+
+// WithoutPrivate returns the batches for a reader that has no subscription. It passes the offsets of the others as it
+// does those of compacted messages. The argument is not modified.
+func WithoutPrivate(views []batch.View) []batch.View {
+	isPrivate := func(v batch.View) bool { return IsPrivate(v.Producer(), v.Sequence()) }
+	if !slices.ContainsFunc(views, isPrivate) {
+		return views
+	}
+	return slices.DeleteFunc(slices.Clone(views), isPrivate)
 }
 
 // IsForOther reports whether a stored message is meant only for another subscription than the named one.

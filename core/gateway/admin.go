@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -56,8 +57,10 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 		g.reply(rq, nil, model.Errorf(model.Unimplemented, "%T is not an administrative change", c.Request))
 		return
 	}
-	g.change(rq, c.Request, func() {
-		g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil)
+	dlq.GuardDeletion(requestHost{g, rq}, c.Request, func() {
+		g.change(rq, c.Request, func() {
+			g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil)
+		})
 	})
 }
 

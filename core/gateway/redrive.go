@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/internal/authz"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
@@ -52,22 +53,26 @@ func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
 			among[at.Partition] = append(among[at.Partition], at.Offset)
 		}
 		backlog := dlq.Backlog(g.h.Catalog(), t)
+		hasStates := g.h.Catalog().ClusterVersion() >= compat.V8
 		ask := func(p model.Partition) call.Request {
-			return &call.ListOpen{From: passed[p], Retained: true, Among: among[p], DeadLetters: true}
+			return &call.ListOpen{From: passed[p], Retained: true, Among: among[p], DeadLetters: true, States: hasStates}
 		}
 		g.onEach(rq, t, allPartitions(t), ask, func(responses []call.Response) {
-			out, open := &call.GetRedriveResult{Backlog: backlog}, map[call.PartitionOffset]bool{}
+			out, states := &call.GetRedriveResult{Backlog: backlog}, map[call.PartitionOffset]call.LetterState{}
 			for i, resp := range responses {
 				p := model.Partition(i)
 				o := resp.(*call.OpenOffsets)
 				out.Waiting += o.Count
 				out.Backlog.Add(o.DeadLetters)
 				for _, offset := range o.Offsets {
-					open[call.PartitionOffset{Partition: p, Offset: offset}] = true
+					states[call.PartitionOffset{Partition: p, Offset: offset}] = call.LetterWaiting
+				}
+				for j, state := range o.States[:min(len(o.States), len(among[p]))] {
+					states[call.PartitionOffset{Partition: p, Offset: among[p][j]}] = state
 				}
 			}
 			for _, at := range c.Positions {
-				out.Passed = append(out.Passed, !open[at])
+				out.States = append(out.States, states[at])
 			}
 			g.reply(rq, out, nil)
 		})
@@ -78,11 +83,7 @@ func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
 // another redrive has closed one of them meanwhile.
 func (g *Gateway) redrive(rq *request, c *call.Redrive) {
 	if c.To != "" {
-		err := model.ValidateTopicName("to_topic", c.To)
-		if c.OnlyFailed {
-			err = model.Invalid("to_topic", "cannot be combined with delivery to only the failed subscription")
-		}
-		if err != nil {
+		if err := model.ValidateTopicName("to_topic", c.To); err != nil {
 			g.reply(rq, nil, err)
 			return
 		}
@@ -223,10 +224,14 @@ func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
 		}
 		examined++
 		out.Next = l.offset + 1
-		keepsWaiting := false
 		switch {
 		case l.err == nil:
 			out.Redriven++
+			if catalog.ClusterVersion() >= compat.V8 {
+				t.Letters = append(t.Letters, call.CopiedLetter{Offset: l.offset, Topic: to.Topic, Partition: to.Partition})
+			} else {
+				t.Offsets = append(t.Offsets, l.offset)
+			}
 			countTarget(out, l.target)
 			r.warnOfCompaction(out, to.Topic)
 			if l.missed != "" {
@@ -234,19 +239,15 @@ func (r *redriving) transfer(letters []letter, open *call.OpenOffsets) {
 			}
 		case errors.Is(l.err, errCompacted) && !t.Again:
 			// Like a letter that retention has removed, it is not left for the caller to deal with.
+			t.Offsets = append(t.Offsets, l.offset)
 		default:
 			out.Skipped = append(out.Skipped, call.SkippedLetter{Offset: l.offset, Reason: l.err.Error()})
-			// Callers that do not continue with Start would get the same skipped letters for ever.
-			keepsWaiting = t.Again || r.c.KeepSkipped
-		}
-		if !keepsWaiting {
-			t.Offsets = append(t.Offsets, l.offset)
 		}
 	}
 	if t.Batches = batches.Batches(); !t.Again {
 		out.Remaining = open.Count - examined
 	}
-	if r.c.DryRun || len(t.Offsets) == 0 {
+	if r.c.DryRun || len(t.Offsets)+len(t.Letters) == 0 {
 		g.reply(r.rq, out, nil)
 		return
 	}
@@ -269,8 +270,8 @@ func (r *redriving) warnOfCompaction(out *call.RedriveResult, target model.Topic
 		return
 	}
 	effect := "each redriven message replaces any newer value of its key, and revives the key if it was deleted"
-	if r.c.OnlyFailed {
-		effect = "the latest values stay, but the failed subscription, fetches and Kafka consumers " +
+	if r.c.To == "" {
+		effect = "the latest values stay, but the failed subscription and fetches " +
 			"read each redriven message after any newer value or deletion of its key"
 	}
 	addWarning(out, "topic "+t.Name+" is compacted: "+effect)
@@ -308,7 +309,7 @@ func (r *redriving) route(l *letter) (to outbox.Destination, stop *model.Error) 
 		missing = t.CheckAttached()
 	}
 	switch {
-	case missing != nil && r.c.To != "": // a mistyped name must not pass every letter
+	case missing != nil && r.c.To != "": // one error for a mistyped name, instead of one for each letter
 		return to, missing
 	case missing != nil:
 		l.err = fmt.Errorf("topic %q was deleted", name)
@@ -335,7 +336,7 @@ func (r *redriving) address(l *letter, t *model.Topic) outbox.Destination {
 	exists = exists && failed.Topic == t.ID
 	isRejected := exists && r.filters.Rejects(failed, l.Attributes)
 	switch {
-	case !r.c.OnlyFailed:
+	case r.c.To != "":
 		if isRejected {
 			l.missed = ref
 		}
@@ -361,7 +362,7 @@ func (r *redriving) partition(l *letter, t *model.Topic) model.Partition {
 	switch {
 	case len(l.Key) == 0:
 		return r.keyless[t.ID]
-	case r.c.To == "":
+	case deadletter.Native(l.Attributes, "topic") == t.Name:
 		return dlq.ReturnPartition(&l.Message, t)
 	}
 	return batch.PartitionFor(l.Key, uint32(len(t.Partitions)))

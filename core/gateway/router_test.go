@@ -232,7 +232,7 @@ func TestUnknownOutcomes(t *testing.T) {
 	}{
 		"append without a producer": {one("k"), false},
 		"append with a sequence":    {sequenced, true},
-		"delete topic":              {&call.Admin{Request: &call.DeleteTopic{Name: "orders"}}, false},
+		"delete topic":              {&call.Admin{Request: &call.DeleteTopic{Name: "orders", Force: true}}, false},
 		"open producer":             {&call.OpenProducerCall{Name: "p"}, false},
 		"update topic":              {&call.Admin{Request: &call.UpdateTopic{Name: "orders"}}, false},
 		"update subscription":       {&call.Admin{Request: &call.UpdateSubscription{Subscription: "orders/audit"}}, false},

@@ -251,6 +251,9 @@ func (s *state) putSubscription(d *model.Subscription) {
 		s.totals.countSubscription(old, -1)
 		s.unindexShareGroup(old)
 		delete(s.index.alias, old.Alias)
+		if old.Settings.DeadLetterTopic != d.Settings.DeadLetterTopic {
+			s.leaveDeadLetterTopic(old)
+		}
 	}
 	s.totals.countSubscription(d, 1)
 	s.subscriptions = model.PutSorted(unshare(s.subscriptions, &s.shared.subscriptions), d, ref, bySubscriptionRef)
@@ -282,6 +285,7 @@ func (s *state) dropSubscriptions(list ...*model.Subscription) {
 		delete(s.index.alias, d.Alias)
 		s.unindexShareGroup(d)
 		s.diff.addSubscription(d.ID)
+		s.leaveDeadLetterTopic(d)
 		affectsTopic = affectsTopic || d.DetachedTopic != "" || d.Retention != 0
 	}
 	s.subscriptions = model.DeleteSorted(unshare(s.subscriptions, &s.shared.subscriptions), refs, bySubscriptionRef)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -174,6 +175,17 @@ func (s *state) expireSubscription(r *call.ExpireSubscription) {
 	if d, ok := s.SubscriptionByID(r.ID); ok && d.Changed == r.Changed {
 		s.dropSubscriptions(d)
 	}
+}
+
+// leaveDeadLetterTopic marks the topic to which a subscription has sent its dead letters so far.
+func (s *state) leaveDeadLetterTopic(d *model.Subscription) {
+	t, exists := s.Topic(d.Settings.DeadLetterTopic)
+	if !exists || t.WasDeadLetterTopic || s.clusterVersion < compat.V8 {
+		return
+	}
+	marked := *t
+	marked.WasDeadLetterTopic = true
+	s.putTopic(&marked)
 }
 
 // validateDeadLetters refuses a dead-letter topic that is not there, and one

@@ -78,6 +78,8 @@ type Topic struct {
 
 	// RestoredEnds has, for a staging topic, the end of its log after each restore. Later offsets were reused.
 	RestoredEnds []Offset
+	// WasDeadLetterTopic is set once a subscription has stopped sending its dead letters here. They may still wait.
+	WasDeadLetterTopic bool
 }
 
 // Retention returns how long the topic keeps messages, for itself or for a subscription.

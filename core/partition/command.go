@@ -89,10 +89,14 @@ type command struct {
 
 	// waitingEnd is dlq.WaitingEnd in a deletion by retention, and otherwise 0.
 	waitingEnd model.Offset
+	// unsent lists, in cmdSent, the dead letters whose copies were dropped.
+	unsent []model.Offset
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
-var commandFields = tagged.Of(
+var commandFields = tagged.Within(func(m *command) *call.Transfer { return &m.transfer }, call.TransferFields(),
+	tagged.List(62, call.LetterStates, compat.V8, func(m *command) *[]model.Offset { return &m.unsent },
+		func(c *wire.Codec, offsets *[]model.Offset) { wire.Slice(c, offsets, wire.Uint[model.Offset]) }),
 	tagged.Value(1, "a compaction step that leaves its tombstones unmarked", compat.V7,
 		func(m *command) *bool { return &m.step.LeavesUnmarked }, (*wire.Codec).Bool),
 	tagged.Value(2, "keeping the fences of expired producers", compat.V7,

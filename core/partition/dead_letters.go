@@ -6,6 +6,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
+	"github.com/tapedeck/tapedeck/core/internal/outbox"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -36,6 +37,7 @@ func waitingEndOf(h group.Host, m *Machine, c *command, ref group.Ref) model.Off
 func countLostLetters(h group.Host, m *Machine, oldStart, waitingEnd model.Offset) {
 	s := &m.st
 	end := min(s.readStart(), waitingEnd)
+	s.outbox.ExpireSending(oldStart, end)
 	lost := s.lostLetters.Add(&s.outbox.Open, oldStart, end, s.clock.Time)
 	if lost == 0 || m.lead == nil {
 		return
@@ -65,6 +67,17 @@ func DeadLetterStatus(m *Machine, h group.Host) (call.DeadLetterStatus, bool) {
 		break
 	}
 	return status, true
+}
+
+// letterStates returns the state of each offset. Only those in [from, to) have a known one.
+func letterStates(s *outbox.State, offsets []model.Offset, from, to model.Offset) []call.LetterState {
+	states := make([]call.LetterState, len(offsets))
+	for i, o := range offsets {
+		if from <= o && o < to {
+			states[i] = s.LetterState(o)
+		}
+	}
+	return states
 }
 
 // retentionUsed returns a ratio that reaches 1 no later than retention deletes a message.

@@ -198,7 +198,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	case cmdTransfer:
 		m.applyTransfer(&c.transfer)
 	case cmdSent:
-		m.applySent(c.epoch)
+		m.applySent(c.epoch, c.unsent)
 	case cmdCompact:
 		m.applyCompact(h, c.offset)
 	case cmdCompacted:

@@ -29,6 +29,9 @@ func (s *state) Code(c *wire.Codec) {
 	if s.lostLetters.Count > 0 || s.producers.fences.count > 0 {
 		version = compat.V7
 	}
+	if s.outbox.Letters.Used() {
+		version = compat.V8
+	}
 	version = compat.PartitionSnapshot.Code(c, version)
 	wire.Uint(c, &s.next)
 	wire.Int(c, &s.lastAppend)
@@ -42,7 +45,7 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	tiered := version == compat.V2
 	if version >= compat.V3 {
-		s.outbox.Code(c)
+		s.outbox.CodeTransfers(c)
 		wire.Uint(c, &s.deletedBelow)
 		if s.compacted.Code(c); s.compacted.End() > s.next {
 			c.Fail(fmt.Errorf("the chunks end at offset %d, and the log at %d", s.compacted.End(), s.next))
@@ -65,6 +68,9 @@ func (s *state) Code(c *wire.Codec) {
 	if version >= compat.V7 {
 		s.lostLetters.Code(c)
 		s.producers.codeFences(c)
+	}
+	if version >= compat.V8 {
+		s.outbox.Letters.Code(c)
 	}
 }
 

@@ -103,15 +103,17 @@ func (m *Machine) applyTransfer(t *call.Transfer) {
 	case len(t.Batches) == 0:
 		done(closed, nil)
 	default:
-		for i := 0; i < len(t.Batches) && len(t.Offsets) > 0; i++ { // a compaction's copies close no offset
+		for i := 0; i < len(t.Batches) && len(t.Offsets)+len(t.Letters) > 0; i++ { // a compaction's copies close no offset
 			m.usage.TransferredMessages += uint64(batch.View(t.Batches[i].Batch).Count())
 		}
 		w.sending = func(err *model.Error) { done(closed, err) }
 	}
 }
 
-func (m *Machine) applySent(epoch model.Epoch) {
-	if m.st.outbox.Sent(epoch); m.lead == nil || m.lead.transfers.sender == nil {
+func (m *Machine) applySent(epoch model.Epoch, unsent []model.Offset) {
+	lost := m.st.outbox.Sent(epoch, unsent)
+	m.st.lostLetters.Note(lost, m.st.clock.Time)
+	if m.lead == nil || m.lead.transfers.sender == nil {
 		return
 	}
 	w := &m.lead.transfers
@@ -179,7 +181,8 @@ func (m *Machine) advanceTransfers(h group.Host) {
 		}
 		var done bool
 		if done, next = w.sender.Advance(h); done {
-			w.sentAll = m.propose(h, nobody, command{kind: cmdSent, epoch: m.st.outbox.Epoch}) != nil
+			sent := command{kind: cmdSent, epoch: m.st.outbox.Epoch, unsent: w.sender.Unsent}
+			w.sentAll = m.propose(h, nobody, sent) != nil
 			next = h.Now().Add(retrySoon)
 		} else {
 			w.reportStall(h.Now())
@@ -276,6 +279,9 @@ func (m *Machine) openOffsets(h group.Host, req *call.ListOpen) *call.OpenOffset
 		if from <= o && o < to && open.Contains(o) {
 			out.Offsets = append(out.Offsets, o)
 		}
+	}
+	if req.States {
+		out.States = letterStates(&m.st.outbox, req.Among, from, to)
 	}
 	return out
 }

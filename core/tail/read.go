@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -171,7 +172,7 @@ func (r *Reader) deliver(now model.Mono, p *partition, read *call.FetchResult) {
 
 // wantedRanges returns the parts of a read below limit that the filter passes, each with the batches that overlap it.
 func wantedRanges(number model.Partition, read *call.FetchResult, limit model.Offset) (ranges []call.PulledRange) {
-	batches := read.Batches
+	batches := deadletter.WithoutPrivate(read.Batches)
 	add := func(from, to model.Offset) {
 		for len(batches) > 0 && batches[0].Next() <= from {
 			batches = batches[1:]

@@ -43,8 +43,8 @@ func (d *deliveryCounts) add(name string, n int) int {
 func TestARedriveReachesItsSubscriptionsAndPassesTheCheck(t *testing.T) {
 	const topic = "shop.orders"
 	shared := tapedeckv1.Mode_MODE_SHARED
-	for _, onlyFailed := range []bool{false, true} {
-		t.Run(fmt.Sprint("only failed=", onlyFailed), func(t *testing.T) {
+	for _, to := range []string{topic, ""} {
+		t.Run(fmt.Sprintf("to=%q", to), func(t *testing.T) {
 			got := &deliveryCounts{counts: map[string]int{}}
 			c := replayFaults(t, "", Options{Nodes: 1, Kafka: true, Pubsub: true}, func(c *Cluster) {
 				c.CreateTopic(topic, 1)
@@ -67,14 +67,14 @@ func TestARedriveReachesItsSubscriptionsAndPassesTheCheck(t *testing.T) {
 
 				c.Publish(topic, "ann", "lamp")
 				time.Sleep(2 * time.Second)
-				succeed(c.admin.Redrive(c.ctx, client.RedriveRequest{Topic: "dead", OnlyFailed: onlyFailed}))
+				succeed(c.admin.Redrive(c.ctx, client.RedriveRequest{Topic: "dead", To: to}))
 				c.Publish(topic, "ann", "desk")
 				pollShareGroup()
 				time.Sleep(5 * time.Second)
 			})
 			for _, name := range []string{"failing", "ordered", "shared", "keyed", "pull", "stream", "share"} {
 				want := 3
-				if onlyFailed && name != "failing" {
+				if to == "" && name != "failing" {
 					want = 2
 				}
 				if got.counts[name] != want {

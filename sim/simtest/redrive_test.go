@@ -1,7 +1,6 @@
 package simtest_test
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -9,7 +8,7 @@ import (
 )
 
 func TestARedrivePassesTheCheck(t *testing.T) {
-	for _, onlyFailed := range []bool{false, true} {
+	for _, argument := range []string{"", "only_failed=true", "to=orders"} {
 		c := simtest.Start(t, 1, "topic=orders")
 		c.CreateTopic("dead")
 		c.Subscribe("orders/mail", "attempts=1", "dead=dead")
@@ -20,7 +19,7 @@ func TestARedrivePassesTheCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Advance(time.Minute) // the member's session expires, which uses the attempt
-		c.Do(fmt.Sprint("redrive dead/0 only_failed=", onlyFailed))
+		c.Do("redrive dead/0 " + argument)
 		if got, err := c.Pull("orders/mail", "m2"); err != nil || len(got) != 1 {
 			t.Fatalf("got %v, %v", got, err)
 		}

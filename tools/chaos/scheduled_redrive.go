@@ -70,7 +70,8 @@ func (r *scheduledRun) publishLetters(ctx context.Context, count int) error {
 	}
 	for i := 0; i < count && err == nil; i++ {
 		m := scheduledMessage(i)
-		m.Attributes = map[string]string{"tapedeck.dead-letter.topic": workTopic}
+		m.Attributes = map[string]string{"tapedeck.dead-letter.topic": workTopic,
+			"tapedeck.dead-letter.subscription": workTopic + "/s"}
 		err = p.PublishAsync(ctx, m, func(client.Result, error) {}) // a failure shows as a missing copy
 	}
 	return errors.Join(err, p.Close(ctx))

@@ -97,7 +97,7 @@ func (x *DismissDeadLettersRequest) GetEndOffset() uint64 {
 
 type DismissDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of messages that were waiting, and that this call has passed.
+	// The number of messages that were waiting, and that this call has dismissed.
 	Dismissed uint32 `protobuf:"varint,1,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
 	// The messages that still wait in the partition before end_offset; 0 if offset was set.
 	Remaining     uint64 `protobuf:"varint,2,opt,name=remaining,proto3" json:"remaining,omitempty"`

@@ -25,25 +25,85 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// LetterState says what became of a dead letter.
+type LetterState int32
+
+const (
+	LetterState_LETTER_STATE_UNSPECIFIED LetterState = 0
+	// Also while its copy is on its way.
+	LetterState_LETTER_STATE_WAITING LetterState = 1
+	// Its copy is stored.
+	LetterState_LETTER_STATE_REDRIVEN  LetterState = 2
+	LetterState_LETTER_STATE_DISMISSED LetterState = 3
+	// It was redriven or dismissed before cluster version 8, or the position has no message.
+	LetterState_LETTER_STATE_HANDLED LetterState = 4
+)
+
+// Enum value maps for LetterState.
+var (
+	LetterState_name = map[int32]string{
+		0: "LETTER_STATE_UNSPECIFIED",
+		1: "LETTER_STATE_WAITING",
+		2: "LETTER_STATE_REDRIVEN",
+		3: "LETTER_STATE_DISMISSED",
+		4: "LETTER_STATE_HANDLED",
+	}
+	LetterState_value = map[string]int32{
+		"LETTER_STATE_UNSPECIFIED": 0,
+		"LETTER_STATE_WAITING":     1,
+		"LETTER_STATE_REDRIVEN":    2,
+		"LETTER_STATE_DISMISSED":   3,
+		"LETTER_STATE_HANDLED":     4,
+	}
+)
+
+func (x LetterState) Enum() *LetterState {
+	p := new(LetterState)
+	*p = x
+	return p
+}
+
+func (x LetterState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LetterState) Descriptor() protoreflect.EnumDescriptor {
+	return file_tapedeck_v1_redrive_proto_enumTypes[0].Descriptor()
+}
+
+func (LetterState) Type() protoreflect.EnumType {
+	return &file_tapedeck_v1_redrive_proto_enumTypes[0]
+}
+
+func (x LetterState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LetterState.Descriptor instead.
+func (LetterState) EnumDescriptor() ([]byte, []int) {
+	return file_tapedeck_v1_redrive_proto_rawDescGZIP(), []int{0}
+}
+
 type RedriveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The dead-letter topic.
 	Topic     string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Republish only this message, even if it was passed before.
+	// Republish only this message, even if it does not wait.
 	Offset *uint64 `protobuf:"varint,3,opt,name=offset,proto3,oneof" json:"offset,omitempty"`
 	// Stop before this offset, so that messages which fail again are left alone. 0 is the end of the log.
 	EndOffset uint64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// The most messages to pass (default and maximum 1,000).
+	// The most messages to republish or skip (default and maximum 1,000).
 	MaxMessages uint32 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// Republish to this topic instead of each message's origin.
+	// Republish to this topic, for all of its subscriptions and readers. Without it, each message
+	// returns to its origin, where only the subscription in which it failed receives it.
 	ToTopic string `protobuf:"bytes,6,opt,name=to_topic,json=toTopic,proto3" json:"to_topic,omitempty"`
-	// Deliver each message only to the subscription in which it failed. Fetch still returns it.
+	// States the default, and so cannot be combined with to_topic.
 	OnlyFailedSubscription bool `protobuf:"varint,7,opt,name=only_failed_subscription,json=onlyFailedSubscription,proto3" json:"only_failed_subscription,omitempty"`
-	// Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the next
-	// call skips them again.
+	// States the default: skipped messages keep waiting.
 	KeepSkipped bool `protobuf:"varint,8,opt,name=keep_skipped,json=keepSkipped,proto3" json:"keep_skipped,omitempty"`
-	// Start at this offset: 0, or the previous response's next_offset.
+	// Start at this offset: 0, or the previous response's next_offset. Otherwise the next call skips
+	// the same messages again.
 	StartOffset   uint64 `protobuf:"varint,9,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,7 +211,7 @@ type RedriveResponse struct {
 	Remaining uint64 `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Possible side effects of the republished messages, such as reviving deleted keys of a compacted topic.
 	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The republished messages by topic, or by TOPIC/SUBSCRIPTION with only_failed_subscription.
+	// The republished messages by TOPIC/SUBSCRIPTION, or by topic with to_topic.
 	Targets map[string]uint32 `protobuf:"bytes,5,rep,name=targets,proto3" json:"targets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Where to continue while remaining is not 0.
 	NextOffset    uint64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
@@ -231,7 +291,7 @@ func (x *RedriveResponse) GetNextOffset() uint64 {
 	return 0
 }
 
-// SkippedLetter is a message that cannot be republished.
+// SkippedLetter is a message that cannot be republished. If it was waiting, it still is.
 type SkippedLetter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -403,8 +463,10 @@ type GetRedriveStateResponse struct {
 	// The number of waiting messages in all partitions.
 	Waiting uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// One per position, in order: false if a message waits there.
-	Passed        []bool             `protobuf:"varint,2,rep,packed,name=passed,proto3" json:"passed,omitempty"`
-	Backlog       *DeadLetterBacklog `protobuf:"bytes,3,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Passed  []bool             `protobuf:"varint,2,rep,packed,name=passed,proto3" json:"passed,omitempty"`
+	Backlog *DeadLetterBacklog `protobuf:"bytes,3,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// One per position, in order.
+	States        []LetterState `protobuf:"varint,4,rep,packed,name=states,proto3,enum=tapedeck.v1.LetterState" json:"states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +518,13 @@ func (x *GetRedriveStateResponse) GetPassed() []bool {
 func (x *GetRedriveStateResponse) GetBacklog() *DeadLetterBacklog {
 	if x != nil {
 		return x.Backlog
+	}
+	return nil
+}
+
+func (x *GetRedriveStateResponse) GetStates() []LetterState {
+	if x != nil {
+		return x.States
 	}
 	return nil
 }
@@ -591,18 +660,25 @@ const file_tapedeck_v1_redrive_proto_rawDesc = "" +
 	"\tpositions\x18\x02 \x03(\v2\x1b.tapedeck.v1.LetterPositionR\tpositions\"F\n" +
 	"\x0eLetterPosition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x04R\x06offset\"\x85\x01\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\"\xb7\x01\n" +
 	"\x17GetRedriveStateResponse\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x16\n" +
 	"\x06passed\x18\x02 \x03(\bR\x06passed\x128\n" +
-	"\abacklog\x18\x03 \x01(\v2\x1e.tapedeck.v1.DeadLetterBacklogR\abacklog\"\xdf\x01\n" +
+	"\abacklog\x18\x03 \x01(\v2\x1e.tapedeck.v1.DeadLetterBacklogR\abacklog\x120\n" +
+	"\x06states\x18\x04 \x03(\x0e2\x18.tapedeck.v1.LetterStateR\x06states\"\xdf\x01\n" +
 	"\x11DeadLetterBacklog\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x17\n" +
 	"\aat_most\x18\x02 \x01(\bR\x06atMost\x12%\n" +
 	"\x0eretention_used\x18\x03 \x01(\x01R\rretentionUsed\x12\x12\n" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12@\n" +
 	"\x0elast_loss_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastLossTime\x12\x1a\n" +
-	"\bconsumer\x18\x06 \x01(\tR\bconsumer2\x83\x02\n" +
+	"\bconsumer\x18\x06 \x01(\tR\bconsumer*\x96\x01\n" +
+	"\vLetterState\x12\x1c\n" +
+	"\x18LETTER_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14LETTER_STATE_WAITING\x10\x01\x12\x19\n" +
+	"\x15LETTER_STATE_REDRIVEN\x10\x02\x12\x1a\n" +
+	"\x16LETTER_STATE_DISMISSED\x10\x03\x12\x18\n" +
+	"\x14LETTER_STATE_HANDLED\x10\x042\x83\x02\n" +
 	"\x0eRedriveService\x12k\n" +
 	"\aRedrive\x12\x1b.tapedeck.v1.RedriveRequest\x1a\x1c.tapedeck.v1.RedriveResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v1/topics/{topic}/redrive\x12\x83\x01\n" +
 	"\x0fGetRedriveState\x12#.tapedeck.v1.GetRedriveStateRequest\x1a$.tapedeck.v1.GetRedriveStateResponse\"%\x82\xd3\xe4\x93\x02\x1c\x12\x1a/v1/topics/{topic}/redrive\x90\x02\x01B9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
@@ -619,33 +695,36 @@ func file_tapedeck_v1_redrive_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_redrive_proto_rawDescData
 }
 
+var file_tapedeck_v1_redrive_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_tapedeck_v1_redrive_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_tapedeck_v1_redrive_proto_goTypes = []any{
-	(*RedriveRequest)(nil),          // 0: tapedeck.v1.RedriveRequest
-	(*RedriveResponse)(nil),         // 1: tapedeck.v1.RedriveResponse
-	(*SkippedLetter)(nil),           // 2: tapedeck.v1.SkippedLetter
-	(*GetRedriveStateRequest)(nil),  // 3: tapedeck.v1.GetRedriveStateRequest
-	(*LetterPosition)(nil),          // 4: tapedeck.v1.LetterPosition
-	(*GetRedriveStateResponse)(nil), // 5: tapedeck.v1.GetRedriveStateResponse
-	(*DeadLetterBacklog)(nil),       // 6: tapedeck.v1.DeadLetterBacklog
-	nil,                             // 7: tapedeck.v1.RedriveResponse.TargetsEntry
-	(*timestamppb.Timestamp)(nil),   // 8: google.protobuf.Timestamp
+	(LetterState)(0),                // 0: tapedeck.v1.LetterState
+	(*RedriveRequest)(nil),          // 1: tapedeck.v1.RedriveRequest
+	(*RedriveResponse)(nil),         // 2: tapedeck.v1.RedriveResponse
+	(*SkippedLetter)(nil),           // 3: tapedeck.v1.SkippedLetter
+	(*GetRedriveStateRequest)(nil),  // 4: tapedeck.v1.GetRedriveStateRequest
+	(*LetterPosition)(nil),          // 5: tapedeck.v1.LetterPosition
+	(*GetRedriveStateResponse)(nil), // 6: tapedeck.v1.GetRedriveStateResponse
+	(*DeadLetterBacklog)(nil),       // 7: tapedeck.v1.DeadLetterBacklog
+	nil,                             // 8: tapedeck.v1.RedriveResponse.TargetsEntry
+	(*timestamppb.Timestamp)(nil),   // 9: google.protobuf.Timestamp
 }
 var file_tapedeck_v1_redrive_proto_depIdxs = []int32{
-	2, // 0: tapedeck.v1.RedriveResponse.skipped:type_name -> tapedeck.v1.SkippedLetter
-	7, // 1: tapedeck.v1.RedriveResponse.targets:type_name -> tapedeck.v1.RedriveResponse.TargetsEntry
-	4, // 2: tapedeck.v1.GetRedriveStateRequest.positions:type_name -> tapedeck.v1.LetterPosition
-	6, // 3: tapedeck.v1.GetRedriveStateResponse.backlog:type_name -> tapedeck.v1.DeadLetterBacklog
-	8, // 4: tapedeck.v1.DeadLetterBacklog.last_loss_time:type_name -> google.protobuf.Timestamp
-	0, // 5: tapedeck.v1.RedriveService.Redrive:input_type -> tapedeck.v1.RedriveRequest
-	3, // 6: tapedeck.v1.RedriveService.GetRedriveState:input_type -> tapedeck.v1.GetRedriveStateRequest
-	1, // 7: tapedeck.v1.RedriveService.Redrive:output_type -> tapedeck.v1.RedriveResponse
-	5, // 8: tapedeck.v1.RedriveService.GetRedriveState:output_type -> tapedeck.v1.GetRedriveStateResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	3, // 0: tapedeck.v1.RedriveResponse.skipped:type_name -> tapedeck.v1.SkippedLetter
+	8, // 1: tapedeck.v1.RedriveResponse.targets:type_name -> tapedeck.v1.RedriveResponse.TargetsEntry
+	5, // 2: tapedeck.v1.GetRedriveStateRequest.positions:type_name -> tapedeck.v1.LetterPosition
+	7, // 3: tapedeck.v1.GetRedriveStateResponse.backlog:type_name -> tapedeck.v1.DeadLetterBacklog
+	0, // 4: tapedeck.v1.GetRedriveStateResponse.states:type_name -> tapedeck.v1.LetterState
+	9, // 5: tapedeck.v1.DeadLetterBacklog.last_loss_time:type_name -> google.protobuf.Timestamp
+	1, // 6: tapedeck.v1.RedriveService.Redrive:input_type -> tapedeck.v1.RedriveRequest
+	4, // 7: tapedeck.v1.RedriveService.GetRedriveState:input_type -> tapedeck.v1.GetRedriveStateRequest
+	2, // 8: tapedeck.v1.RedriveService.Redrive:output_type -> tapedeck.v1.RedriveResponse
+	6, // 9: tapedeck.v1.RedriveService.GetRedriveState:output_type -> tapedeck.v1.GetRedriveStateResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_redrive_proto_init() }
@@ -659,13 +738,14 @@ func file_tapedeck_v1_redrive_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_redrive_proto_rawDesc), len(file_tapedeck_v1_redrive_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_tapedeck_v1_redrive_proto_goTypes,
 		DependencyIndexes: file_tapedeck_v1_redrive_proto_depIdxs,
+		EnumInfos:         file_tapedeck_v1_redrive_proto_enumTypes,
 		MessageInfos:      file_tapedeck_v1_redrive_proto_msgTypes,
 	}.Build()
 	File_tapedeck_v1_redrive_proto = out.File

@@ -27,19 +27,19 @@ func TestARedriveToAnotherSubscriptionHasNoEffect(t *testing.T) {
 				return nil
 			})
 		}()
-		redrive := func(onlyFailed bool) {
+		redrive := func(to string) {
 			time.Sleep(time.Second)
-			_, err := b.c.Redrive(b.ctx, client.RedriveRequest{Topic: "dead", OnlyFailed: onlyFailed, Max: 2})
+			_, err := b.c.Redrive(b.ctx, client.RedriveRequest{Topic: "dead", To: to, Max: 2})
 			b.must(err)
 		}
 		b.during(func() {
 			b.publish(0, 2)
-			redrive(true)
+			redrive("")
 			b.publish(0, 1) // its delivery shows the gap
-			redrive(true)
+			redrive("")
 			time.Sleep(nextCheck) // the check of an idle partition shows the second gap
 			b.want(0, []int{0, 1, 4})
-			redrive(false)
+			redrive("orders")
 		})
 		b.want(0, []int{0, 1, 4, 7, 8})
 	})

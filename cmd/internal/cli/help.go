@@ -31,7 +31,7 @@ var helpTexts = map[string]string{
 	"from_help": "Start position: earliest, latest, now, a time (\"2026-12-24 10:00\") or a duration " +
 		"before now (10m, -1h, 7d).",
 	"input_format_help": "Input format: lines (text, one message per line), raw (one message per line, bytes " +
-		"unchanged), binary (the whole input is one message) or jsonl (the output of sub --json).",
+		"unchanged), binary (the whole input is one message) or jsonl (the output of export or of --json).",
 	"journal_help": "Write-ahead log engine: own (built in) or tidwall (a slower library). Each engine " +
 		"can open a data directory written by the other.",
 	"key_separator_help": "Split each line into key and payload at the first occurrence of this text. Escapes " +
@@ -62,11 +62,12 @@ var helpTexts = map[string]string{
 	"recent_help": "Cache for recently written messages, shared by all partitions " +
 		"(default: 256MiB, reduced to an eighth of --memory if that is less). " +
 		"It serves consumers and replicas that are near the end of the log.",
-	"redrive_help": "Republish dead letters to their original topic. Without --only-failed, every " +
-		"subscription of that topic receives them again. An interrupted redrive resumes without duplicates.",
-	"redrive_to_help": "Republish to this topic, whichever one a message names as its origin.",
-	"pub_at_help":     "Schedule the messages for this time, such as \"2026-12-24 10:00\", at most 366 days ahead.",
-	"retention_help":  "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
+	"redrive_help": "Send each dead letter back to the subscription in which it failed. " +
+		"An interrupted redrive resumes without duplicates.",
+	"redrive_to_help": "Publish to this topic instead, for all of its subscriptions and readers. It can be the " +
+		"original topic.",
+	"pub_at_help":    "Schedule the messages for this time, such as \"2026-12-24 10:00\", at most 366 days ahead.",
+	"retention_help": "How long to retain messages, such as 12h, 30d or forever (default: 7d).",
 	"tail_from_help": "Where to start: latest, earliest, a time (\"2026-12-24 10:00\"), a duration before now (10m), " +
 		"or offsets by partition (0/17,1/5), with other partitions at offset 0.",
 	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
@@ -75,9 +76,8 @@ var helpTexts = map[string]string{
 		"so a restore can lose this much.",
 	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
 		"deletes whole segments.",
-	"server_help": "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",
-	"sub_max_help": "Stop after this many messages (0: no limit). Prefer this to piping into head: " +
-		"messages are acknowledged once written to stdout, even if the next program never reads them.",
+	"server_help":  "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",
+	"sub_max_help": "Stop after this many messages (0: no limit).",
 	"sub_wait_help": "Without --follow, idle time after which sub checks whether it has read the whole " +
 		"backlog.",
 	"tombstone_retention_help": "How long a tombstone stays after compaction has reached it " +

@@ -27,7 +27,12 @@ func (c *dlqDismissCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	if err != nil {
 		return err
 	}
-	dismissed, err := cl.DismissDeadLetters(ctx, c.Topic, positions...)
+	var dismissed int
+	if c.All {
+		dismissed, err = cl.DismissAllDeadLetters(ctx, c.Topic)
+	} else {
+		dismissed, err = cl.DismissDeadLetters(ctx, c.Topic, positions...)
+	}
 	count := cli.Count(dismissed, "dead letter")
 	if err != nil {
 		return fmt.Errorf("%s dismissed, then: %w", count, err)

@@ -44,7 +44,7 @@ type dlqCommands struct {
 type dlqListCmd struct {
 	Flags
 	Topic string `arg:"" help:"Dead-letter topic."`
-	Max   int    `help:"Maximum number of messages to list; passed ones are left out first." default:"1000" least:"1"`
+	Max   int    `help:"Maximum number of messages to list; waiting ones take priority." default:"1000" least:"1"`
 }
 
 // run lists dead letters, partition by partition.
@@ -62,25 +62,26 @@ func (c *dlqListCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	}
 	// Without the totals, the letters are listed in their order.
 	totals, _ := cl.GetRedriveState(ctx, &tapedeckv1.GetRedriveStateRequest{Topic: c.Topic})
-	// Passed letters are the older ones, and must leave room for those that wait.
-	roomForPassed := c.Max - int(min(uint64(c.Max), totals.GetWaiting()))
+	// Finished letters are the older ones, and must leave room for those that wait.
+	roomForFinished := c.Max - int(min(uint64(c.Max), totals.GetWaiting()))
 	var rows [][]any
 	var letters []*client.Message // whose state is not known yet
 	show := func() error {
-		passed, err := c.passed(ctx, cl, letters)
+		states, err := c.states(ctx, cl, letters)
 		for i := 0; i < len(letters) && len(rows) < c.Max && err == nil; i++ {
 			m := letters[i]
-			if passed[i] {
-				roomForPassed--
+			isFinished := states[i] != tapedeckv1.LetterState_LETTER_STATE_WAITING
+			if isFinished {
+				roomForFinished--
 			}
-			if passed[i] && roomForPassed < 0 {
+			if isFinished && roomForFinished < 0 {
 				continue
 			}
 			rows = append(rows, []any{m.Partition, m.Offset, origin(m), m.Attributes[letterSubscription],
-				m.Attributes[letterAttempts], state(m, passed[i]), readable(m.Key), m.Attributes[letterReason],
+				m.Attributes[letterAttempts], state(m, states[i]), readable(m.Key), m.Attributes[letterReason],
 				errtext.Shorten(m.Attributes[letterError], listedErrorBytes)})
 			if p.json {
-				err = p.value(letterLine{cli.LineOf(m), state(m, passed[i])}, "")
+				err = p.value(letterLine{cli.LineOf(m), state(m, states[i])}, "")
 			}
 		}
 		letters = nil
@@ -143,11 +144,10 @@ type letterLine struct {
 	Redrive string `json:"redrive"`
 }
 
-// redriveStates says what redrive makes of a letter: "waiting" for it, "passed" by it,
-// "no topic": where it came from is not there now, or "no source": that topic sends no
-// dead letters here.
+// redriveStates names a letter's state. A waiting letter that a redrive would skip is "no topic" if its origin does not
+// exist, and "no source" if that topic sends no dead letters here.
 func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client,
-) (func(m *client.Message, passed bool) string, error) {
+) (func(*client.Message, tapedeckv1.LetterState) string, error) {
 	topics, err := cl.ListTopics(ctx)
 	if err != nil {
 		return nil, err
@@ -160,27 +160,43 @@ func (c *dlqListCmd) redriveStates(ctx context.Context, cl *client.Client,
 	for _, t := range topics {
 		there[t.GetName()] = true
 	}
-	return func(m *client.Message, passed bool) string {
+	return func(m *client.Message, state tapedeckv1.LetterState) string {
 		switch {
+		case state == tapedeckv1.LetterState_LETTER_STATE_REDRIVEN:
+			return "redriven"
+		case state == tapedeckv1.LetterState_LETTER_STATE_DISMISSED:
+			return "dismissed"
+		case state != tapedeckv1.LetterState_LETTER_STATE_WAITING:
+			return "handled"
 		case !there[m.Attributes[letterTopic]] && !hidden(m.Attributes[letterTopic]):
 			return "no topic"
 		case !isSource(m.Attributes[letterTopic]):
 			return "no source"
-		case passed:
-			return "passed"
 		}
 		return "waiting"
 	}, nil
 }
 
-// passed reports for each letter whether a redrive has passed it.
-func (c *dlqListCmd) passed(ctx context.Context, cl *client.Client, letters []*client.Message) ([]bool, error) {
+// states returns the state of each letter.
+func (c *dlqListCmd) states(ctx context.Context, cl *client.Client, letters []*client.Message,
+) ([]tapedeckv1.LetterState, error) {
 	req := &tapedeckv1.GetRedriveStateRequest{Topic: c.Topic}
 	for _, m := range letters {
 		req.Positions = append(req.Positions, &tapedeckv1.LetterPosition{Partition: m.Partition, Offset: m.Offset})
 	}
 	state, err := cl.GetRedriveState(ctx, req)
-	return state.GetPassed(), err
+	states := state.GetStates()
+	if len(states) > 0 {
+		return states, err
+	}
+	for _, passed := range state.GetPassed() { // a node of release 0.7.0 has answered
+		if passed {
+			states = append(states, tapedeckv1.LetterState_LETTER_STATE_HANDLED)
+		} else {
+			states = append(states, tapedeckv1.LetterState_LETTER_STATE_WAITING)
+		}
+	}
+	return states, err
 }
 
 // origin is topic/partition@offset.

@@ -20,7 +20,7 @@ type dlqRedriveCmd struct {
 	Topic      string        `arg:"" help:"Dead-letter topic."`
 	At         []string      `arg:"" optional:"" name:"partition/offset" help:"${dlq_redrive_at_help}"`
 	To         string        `help:"${redrive_to_help}" placeholder:"TOPIC" xor:"target"`
-	OnlyFailed bool          `help:"Deliver each message only to the subscription in which it failed." xor:"target"`
+	OnlyFailed *bool         `help:"States the default." hidden:"" xor:"target"`
 	Max        int           `help:"Stop after this many messages (0: all current messages)."`
 	DryRun     bool          `help:"Show where the messages would go, and change nothing."`
 	Wait       time.Duration `help:"Keep retrying for this long when the cluster is unavailable." default:"5s" least:"1ms"`
@@ -28,6 +28,9 @@ type dlqRedriveCmd struct {
 
 // run has the broker redrive the topic. Letters that cannot be republished are named at the end.
 func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
+	if c.OnlyFailed != nil && !*c.OnlyFailed {
+		return errors.New("--only-failed cannot be turned off; to publish to every subscription, name the topic with --to")
+	}
 	if err := checkNotSource(ctx, cl, c.Topic); err != nil {
 		return err
 	}
@@ -39,8 +42,8 @@ func (c *dlqRedriveCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	if positions == nil {
 		report.skippedBelow = map[uint32]uint64{}
 	}
-	r := client.RedriveRequest{Topic: c.Topic, To: c.To, OnlyFailed: c.OnlyFailed, Positions: positions, Max: c.Max,
-		DryRun: c.DryRun, KeepSkipped: true, OnProgress: report.add}
+	r := client.RedriveRequest{Topic: c.Topic, To: c.To, Positions: positions, Max: c.Max, DryRun: c.DryRun,
+		OnProgress: report.add}
 	if c.DryRun {
 		return previewRedrive(ctx, cl, p, r, report)
 	}
@@ -76,13 +79,10 @@ func previewRedrive(ctx context.Context, cl *client.Client, p *printer, r client
 	fmt.Fprintf(&text, "would send %s back", cli.Count(report.sent.Load(), "message"))
 	for _, target := range slices.Sorted(maps.Keys(report.targets)) {
 		receivers := "every subscription of"
-		if r.OnlyFailed {
+		if r.To == "" {
 			receivers = "subscription"
 		}
 		fmt.Fprintf(&text, "\n  %d to %s %s", report.targets[target], receivers, target)
-	}
-	if r.OnlyFailed && len(report.targets) > 0 {
-		p.std.Notef("Kafka consumer groups and fetches use no subscription, so they would get every copy")
 	}
 	if report.count > 0 {
 		fmt.Fprintf(&text, "\nwould skip %d:%s", report.count, report.skippedText())

@@ -295,7 +295,7 @@ func topicOf(ctx context.Context, cl *client.Client, name string) (*tapedeckv1.T
 type topicDeleteCmd struct {
 	Flags
 	Name  string `arg:"" help:"Topic name."`
-	Force bool   `help:"Also delete the topic's subscriptions."`
+	Force bool   `help:"Also delete the topic's subscriptions and its waiting dead letters."`
 }
 
 // run deletes the topic.

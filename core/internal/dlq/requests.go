@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -38,12 +39,14 @@ func Dismiss(h RequestHost, c *call.DismissDeadLetters) {
 			list = &call.ListOpen{Retained: true, Among: []model.Offset{*c.Only}}
 		}
 		group := t.Partitions[c.Partition]
-		h.Call(group, list, func(resp call.Response) { closeOffsets(h, c, group, resp.(*call.OpenOffsets)) })
+		transfer := &call.Transfer{Dismisses: catalog.ClusterVersion() >= compat.V8}
+		h.Call(group, list, func(resp call.Response) { closeOffsets(h, c, group, transfer, resp.(*call.OpenOffsets)) })
 	})
 }
 
 // closeOffsets counts the offsets that no redrive has closed first.
-func closeOffsets(h RequestHost, c *call.DismissDeadLetters, group model.GroupID, open *call.OpenOffsets) {
+func closeOffsets(h RequestHost, c *call.DismissDeadLetters, group model.GroupID, transfer *call.Transfer,
+	open *call.OpenOffsets) {
 	out := &call.DeadLettersDismissed{}
 	if c.Only == nil {
 		out.Remaining = open.Count - uint64(len(open.Offsets))
@@ -56,8 +59,9 @@ func closeOffsets(h RequestHost, c *call.DismissDeadLetters, group model.GroupID
 		h.Reply(out, nil)
 		return
 	}
-	// Again subjects single messages to the partition's limit on fragmentation.
-	transfer := &call.Transfer{Offsets: open.Offsets, Below: open.LogStart, Again: c.Only != nil}
+	transfer.Offsets = open.Offsets
+	transfer.Below = open.LogStart
+	transfer.Again = c.Only != nil // subjects single messages to the partition's limit on fragmentation
 	h.Call(group, transfer, func(resp call.Response) {
 		out.Dismissed = uint32(len(resp.(*call.Transferred).Closed))
 		h.Reply(out, nil)

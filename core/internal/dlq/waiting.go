@@ -67,11 +67,18 @@ func (l *Losses) Add(open *outbox.Set, from, to model.Offset, at model.Wall) uin
 	if lost == 0 {
 		return 0
 	}
-	l.Count += lost
-	l.Last = at
+	l.Note(lost, at)
 	// A redrive that has already read one of them must not republish a letter that counts as lost.
 	open.CloseBelow(to)
 	return lost
+}
+
+// Note counts letters that were lost at a log time.
+func (l *Losses) Note(lost uint64, at model.Wall) {
+	if lost > 0 {
+		l.Count += lost
+		l.Last = at
+	}
 }
 
 // Code implements wire.Coder.

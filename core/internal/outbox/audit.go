@@ -9,6 +9,9 @@ import (
 func (s *State) Audit(a *audit.Report, end model.Offset) {
 	s.Open.audit(a, end)
 	a.Require("each batch in the outbox has an epoch", uint64(len(s.Batches)) <= uint64(s.Epoch))
+	s.Letters.Redriven.audit(a, end)
+	s.Letters.Dismissed.audit(a, end)
+	a.Require("a dead letter is being sent only while the outbox has batches", len(s.Letters.Sending) == 0 || s.Sending())
 }
 
 func (s *Set) audit(a *audit.Report, end model.Offset) {

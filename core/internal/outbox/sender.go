@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
@@ -51,8 +52,10 @@ func Resolve(c call.Catalog, id model.TopicID, p model.Partition, since uint64) 
 type Sender struct {
 	// Dropped is set if a batch was discarded because its topic was deleted.
 	Dropped bool
+	// Unsent lists the dead letters whose copies were in such batches.
+	Unsent []model.Offset
 
-	state    State // without Open
+	state    State // without its sets
 	producer model.ProducerID
 	wake     func()
 	progress []progress
@@ -68,7 +71,8 @@ type failure struct {
 
 // NewSender starts on a state's batches. It calls wake when Advance has something to do.
 func NewSender(now model.Mono, source model.GroupID, s *State, wake func()) *Sender {
-	return &Sender{state: State{Batches: s.Batches, Epoch: s.Epoch, Catalog: s.Catalog}, producer: Producer(source),
+	state := State{Batches: s.Batches, Epoch: s.Epoch, Catalog: s.Catalog, Letters: Letters{Sending: s.Letters.Sending}}
+	return &Sender{state: state, producer: Producer(source),
 		wake: wake, progress: make([]progress, len(s.Batches)), began: now, failures: make([]failure, len(s.Batches))}
 }
 
@@ -105,7 +109,7 @@ func (s *Sender) send(h group.Host, i int) {
 		return
 	case TargetDeleted:
 		s.progress[i] = finished
-		s.Dropped = true
+		s.drop(out)
 		return
 	case TargetFound:
 	}
@@ -127,6 +131,16 @@ func (s *Sender) send(h group.Host, i int) {
 		}
 		s.wake()
 	})
+}
+
+// drop discards a batch whose topic was deleted.
+func (s *Sender) drop(out *call.Outgoing) {
+	s.Dropped = true
+	for _, letter := range s.state.Letters.Sending {
+		if letter.Topic == out.Topic && letter.Partition == out.Partition && !slices.Contains(s.Unsent, letter.Offset) {
+			s.Unsent = append(s.Unsent, letter.Offset)
+		}
+	}
 }
 
 // Age returns how long this leader has been sending the batches.

@@ -41,6 +41,10 @@ func (r *recorder) observeCopies(n *world.Node, g model.GroupID, applied uint64)
 func (r *recorder) lettersFor(q call.Client) []batch.Message {
 	switch unwrapCaller(q).(type) {
 	case *call.Redrive, *call.GetRedrive, *call.DismissDeadLetters:
+	case *call.Admin:
+		if _, isDeletion := unwrapAdmin(q).(*call.DeleteTopic); !isDeletion {
+			return nil
+		}
 	default:
 		return nil
 	}

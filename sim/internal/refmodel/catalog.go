@@ -145,6 +145,10 @@ func (s *step) deleteTopic(q *call.DeleteTopic) {
 	t := s.needTopic(q.Name)
 	inUse := find(s.subscriptions, func(d *sub) bool { return d.settings.DeadLetterTopic == q.Name }) != nil
 	s.refuseIf(t != nil && !q.Force && (inUse || s.hasSubscriptions(t)), model.FailedPrecondition)
+	if isRefused := s.Err != nil && s.Err.Code == model.FailedPrecondition; isRefused && t != nil && !q.Force {
+		waiting, _ := s.waiting(t, 0) // the model does not know whether the catalog has marked the topic
+		s.refuseIf(q.Name == DeadLetterTopic && len(waiting) > 0, model.FailedPrecondition)
+	}
 	if s.refused() {
 		return
 	}

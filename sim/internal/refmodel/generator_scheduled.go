@@ -53,18 +53,17 @@ func (g *Generator) redrive() call.Client {
 			Positions: []call.PartitionOffset{{Partition: p, Offset: offset}, second}[:g.rand.IntN(3)]})
 	}
 	q := &call.Redrive{Topic: topic, Partition: p, End: optional[model.Offset](g, "redrive end", 1, 3, 100),
-		MaxMessages: optional[uint32](g, "max messages", 1, 2, 3), OnlyFailed: g.option("only failed")}
+		MaxMessages: optional[uint32](g, "max messages", 1, 2, 3)}
+	onlyFailed := g.option("only failed")
 	if g.option("redrive one") {
 		q.Only = &offset
 	}
-	if g.option("redrive to") && (!q.OnlyFailed || g.rarely("conflicting targets")) {
+	if g.option("redrive to") && !onlyFailed {
 		q.To = g.topic()
 	}
 	// A count decides, because another draw would change the later requests of the recorded seeds.
 	g.redrives++
 	switch g.redrives % 6 {
-	case 2:
-		q.KeepSkipped = true
 	case 3:
 		q.DryRun = true
 	case 4:

@@ -15,10 +15,22 @@ import (
 
 // This file follows docs/guides/dead-letters.md. Dead letters can arrive during a call.
 
-// waiting returns the offsets below end that no redrive has passed, and how many of them the call must see.
+// letterState returns the state of a dead letter that exists.
+func (t *topic) letterState(o model.Offset) call.LetterState {
+	switch {
+	case slices.Contains(t.redriven, o):
+		return call.LetterRedriven
+	case slices.Contains(t.dismissed, o):
+		return call.LetterDismissed
+	}
+	return call.LetterWaiting
+}
+
+// waiting returns the offsets below end that were neither redriven nor dismissed, and how many of them the call
+// must see.
 func (s *step) waiting(t *topic, end model.Offset) (offsets []model.Offset, certain int) {
 	for o := range min(cmp.Or(end, model.Offset(len(s.Letters))), model.Offset(len(s.Letters))) {
-		if !slices.Contains(t.passed, o) {
+		if t.letterState(o) == call.LetterWaiting {
 			if offsets = append(offsets, o); int(o) < s.EarlierLetters {
 				certain++
 			}
@@ -40,13 +52,17 @@ func (s *step) getRedrive(q *call.GetRedrive) {
 	offsets, certain := s.waiting(t, 0)
 	expect(certain <= int(got.Waiting) && int(got.Waiting) <= len(offsets), "%d are waiting, not %v", got.Waiting, offsets)
 	for i, at := range q.Positions {
-		expectEqual("passed", got.Passed[i], !slices.Contains(offsets[:got.Waiting], at.Offset))
+		waits := slices.Contains(offsets[:got.Waiting], at.Offset)
+		expectEqual("waiting", got.States[i] == call.LetterWaiting, waits)
+		if got.States[i] != call.LetterHandled { // the cluster may have had an older version
+			expectEqual("state", got.States[i], t.letterState(at.Offset))
+		}
 	}
 }
 
 func (s *step) redrive(q *call.Redrive) {
 	t := s.needTopic(q.Topic, q.Partition)
-	if s.refuseIf(q.To != "" && q.OnlyFailed, model.InvalidArgument); s.refusedEarly() {
+	if s.refusedEarly() {
 		return
 	}
 	offsets, certain := s.waiting(t, q.End)
@@ -77,9 +93,7 @@ func (s *step) redrive(q *call.Redrive) {
 		}
 		if to != nil {
 			to.pending = append(slices.Clip(to.pending), p)
-		}
-		if to != nil || (q.Only == nil && !q.KeepSkipped) {
-			t.passed = append(slices.Clip(t.passed), o)
+			t.redriven = append(slices.Clip(t.redriven), o)
 		}
 	}
 }
@@ -94,7 +108,7 @@ func (s *step) dismiss(q *call.DismissDeadLetters) {
 		late := int(*q.Only) >= s.EarlierLetters && s.Err != nil && s.Err.Code == model.NotFound
 		s.refuseIf(int(*q.Only) >= len(s.Letters) || late, model.NotFound)
 		offsets = nil
-		if !slices.Contains(t.passed, *q.Only) {
+		if t.letterState(*q.Only) == call.LetterWaiting {
 			offsets = []model.Offset{*q.Only}
 		}
 		certain = len(offsets)
@@ -105,7 +119,7 @@ func (s *step) dismiss(q *call.DismissDeadLetters) {
 	got := s.Result.(*call.DeadLettersDismissed)
 	n := int(got.Dismissed)
 	expect(certain <= n && n <= len(offsets) && got.Remaining == 0, "%+v were dismissed of %v", got, offsets)
-	t.passed = slices.Concat(t.passed, offsets[:n])
+	t.dismissed = slices.Concat(t.dismissed, offsets[:n])
 }
 
 // route returns a dead letter's target, or nil if it is skipped. It adds a refusal if the redrive must stop.
@@ -128,10 +142,10 @@ func (s *step) route(q *call.Redrive, letter batch.Message) (*topic, pending) {
 	if s.refuseIf(t == nil, model.NotFound); t == nil || p.Size()-batch.Overhead > int(t.settings.MaxMessageBytes) {
 		return nil, p
 	}
-	if q.To == "" {
+	if name == added[subscription.AttributeTopic] {
 		p.returnTo(t, added)
 	}
-	if q.OnlyFailed {
+	if q.To == "" {
 		p.audience = added[subscription.AttributeSubscription]
 		if d := s.subNamed(p.audience); d == nil || d.topic != t.id || !s.passesFilter(d, p.Attributes) {
 			return nil, p

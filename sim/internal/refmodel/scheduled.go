@@ -187,5 +187,7 @@ func (t *topic) restorePending(ends map[string][]model.Offset) {
 	end := func(name string) model.Offset { return slices.Max(append([]model.Offset{0}, ends[name]...)) }
 	t.staging, t.ids = partitionLog{}, nil
 	t.dropPending(func(p pending) bool { return p.offset() >= end(model.StagingName(t.name)) })
-	t.passed = slices.DeleteFunc(slices.Clone(t.passed), func(o model.Offset) bool { return o >= end(t.name) })
+	isLost := func(o model.Offset) bool { return o >= end(t.name) }
+	t.redriven = slices.DeleteFunc(slices.Clone(t.redriven), isLost)
+	t.dismissed = slices.DeleteFunc(slices.Clone(t.dismissed), isLost)
 }

@@ -46,9 +46,10 @@ type topic struct {
 	created     Window
 
 	pending []pending
-	staging partitionLog   // every message that was scheduled, for the producers' sequences
-	ids     []string       // of those
-	passed  []model.Offset // by redrives
+	staging partitionLog // every message that was scheduled, for the producers' sequences
+	ids     []string     // of those
+	// The offsets of dead letters. A letter can be in both lists.
+	redriven, dismissed []model.Offset
 }
 
 type partitionLog struct {

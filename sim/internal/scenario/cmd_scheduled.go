@@ -58,9 +58,10 @@ func (s *scenario) cancelScheduled(c *command) {
 	}
 }
 
-// redrive TOPIC/P [offset=] [only_failed=false] [explain=false]
+// redrive TOPIC/P [offset=] [to=] [explain=false]
 func (s *scenario) redrive(c *command) {
-	q := &call.Redrive{OnlyFailed: c.choice("only_failed", "false", "true") == "true"}
+	q := &call.Redrive{To: c.str("to", "")}
+	c.choice("only_failed", "true") // it states the default
 	if q.Topic, q.Partition = splitPartition(c); c.has("offset") {
 		q.Only = new(model.Offset(c.num("offset", 0)))
 	}

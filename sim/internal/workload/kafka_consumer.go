@@ -10,6 +10,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
@@ -161,6 +162,11 @@ func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) 
 	if len(read.Batches) == 0 && read.Next < read.HighWatermark {
 		return fmt.Sprintf("got no records, although the log ends at %d", read.HighWatermark)
 	}
+	// The listener leaves out the copies that a redrive has sent to one subscription.
+	public := *read
+	public.Batches = deadletter.WithoutPrivate(read.Batches)
+	hasPrivate := len(public.Batches) < len(read.Batches)
+	read = &public
 	encoder := kafka.Encoder{Unpack: world.Decompress, Gzip: world.Compress, Zstd: c.rand.IntN(4) > 0}
 	data, err := encoder.Append(nil, read)
 	if err != nil {
@@ -187,7 +193,7 @@ func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) 
 		if appendTime != appendTimes[offset] {
 			problem = fmt.Sprintf("offset %d has the LogAppendTime %d, not %d", offset, appendTime, appendTimes[offset])
 		}
-		isGap := offset > c.next[p] && c.run.compaction != nil // the history's checks decide whether it is right
+		isGap := offset > c.next[p] && (hasPrivate || c.run.compaction != nil) // the history's checks judge it
 		if offset != c.next[p] && !isGap {
 			problem = fmt.Sprintf("got offset %d after %d", offset, c.next[p])
 		}
@@ -197,6 +203,9 @@ func (c *kafkaConsumer) consume(p int, read *call.FetchResult) (problem string) 
 		c.next[p] = offset + 1
 		consumed = append(consumed, offset)
 	})
+	if hasPrivate && len(read.Batches) == 0 { // the response is an empty batch
+		c.next[p] = read.Next
+	}
 	switch {
 	case invalid != nil:
 		return invalid.Message

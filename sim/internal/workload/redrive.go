@@ -28,15 +28,18 @@ const positionsPerRequest = 500
 type redriveLoad struct {
 	run        *Runner
 	onlyFailed bool
-	sources    []int                             // indexes of Options.Work
-	producers  map[model.ProducerID]int          // of the copies: the index of the subscription that the letters came from
-	passed     map[string][]call.PartitionOffset // by topic, at the end of the run
+	sources    []int                    // indexes of Options.Work
+	producers  map[model.ProducerID]int // of the copies: the index of the subscription that the letters came from
+	finished   map[string][]letterState // by topic, at the end of the run
+	targets    []model.GroupID          // the first topic's partitions, at the end of the run
+	sightings  []letterSighting
+	dismissed  map[string]bool // topics in which a dismissal was tried
 }
 
 func (r *Runner) startRedrives() {
 	o := &r.World.Opts
 	l := &redriveLoad{run: r, onlyFailed: o.Load.Redrive == config.RedriveOnlyFailed,
-		producers: map[model.ProducerID]int{}, passed: map[string][]call.PartitionOffset{}}
+		producers: map[model.ProducerID]int{}, finished: map[string][]letterState{}, dismissed: map[string]bool{}}
 	for i, w := range o.Work {
 		if w.Attempts > 0 {
 			l.sources = append(l.sources, i)
@@ -49,8 +52,19 @@ func (r *Runner) startRedrives() {
 	for i := range 2 {
 		c := r.NewClient(fmt.Sprint("redrive", i+1))
 		c.repeat(r.paced(3*time.Second), func() {
-			topic := graveyard(random.Pick(c.rand, l.sources...))
+			source := random.Pick(c.rand, l.sources...)
+			topic := graveyard(source)
 			q := l.request(topic, model.Partition(c.rand.IntN(int(r.partitions(topic)))))
+			if l.recordsStates() && c.rand.IntN(8) == 0 {
+				l.dismissed[topic] = true
+				dismissal := &call.DismissDeadLetters{Topic: topic, Partition: q.Partition, End: model.Offset(c.rand.IntN(20))}
+				c.Ask(dismissal, 2*time.Second, func(call.ClientResult, *model.Error) {})
+				return
+			}
+			// The states are read while the redrive may be under way.
+			c.later(random.Pick(c.rand, c.rand.About(10*time.Millisecond), c.rand.About(time.Second)), func() {
+				l.readStates(c, source, q.Partition)
+			})
 			q.MaxMessages = random.Pick[uint32](c.rand, 0, 1, 3)
 			c.Ask(q, 2*time.Second, func(result call.ClientResult, err *model.Error) {
 				if err == nil {
@@ -62,7 +76,11 @@ func (r *Runner) startRedrives() {
 }
 
 func (l *redriveLoad) request(topic string, p model.Partition) *call.Redrive {
-	return &call.Redrive{Topic: topic, Partition: p, OnlyFailed: l.onlyFailed}
+	q := &call.Redrive{Topic: topic, Partition: p}
+	if !l.onlyFailed {
+		q.To = l.run.World.Opts.Topics[0].Name
+	}
+	return q
 }
 
 func (l *redriveLoad) checkResult(q *call.Redrive, result *call.RedriveResult) {
@@ -78,7 +96,7 @@ func (l *redriveLoad) checkResult(q *call.Redrive, result *call.RedriveResult) {
 	}
 }
 
-// drainRedrives requires that redrives pass all letters, and waits until their copies are stored.
+// drainRedrives requires that redrives finish all letters, and waits until their copies are stored.
 func (r *Runner) drainRedrives(c *Client) string {
 	l := r.redriving
 	if l == nil {
@@ -102,6 +120,9 @@ func (r *Runner) drainRedrives(c *Client) string {
 	if stuck != "" || r.World.Broken != nil {
 		return stuck
 	}
+	if target, exists := catalog.Topic(r.World.Opts.Topics[0].Name); exists {
+		l.targets = target.Partitions
+	}
 	for _, i := range l.sources {
 		t, _ := catalog.Topic(graveyard(i))
 		for _, g := range t.Partitions {
@@ -120,7 +141,9 @@ func (l *redriveLoad) redriveNewest(c *Client, topic string) string {
 	}
 	newest, waits := log.HighWatermark-1, false
 	state := &call.GetRedrive{Topic: topic, Positions: []call.PartitionOffset{{Offset: newest}}}
-	known := l.run.must(c, state, func(result call.ClientResult) { waits = !result.(*call.GetRedriveResult).Passed[0] })
+	known := l.run.must(c, state, func(result call.ClientResult) {
+		waits = result.(*call.GetRedriveResult).States[0] == call.LetterWaiting
+	})
 	if stuck := l.run.Until(known, "reading the state of the redrives"); !waits {
 		return stuck
 	}
@@ -162,14 +185,14 @@ func (l *redriveLoad) recipient(producer model.ProducerID) string {
 	return l.run.workRef(l.producers[producer])
 }
 
-// checkRedriven requires one copy in the final logs for each letter that counts as passed, and none for the others.
+// checkRedriven requires one copy in the final logs for each letter that counts as redriven, and none for the others.
 func (r *Runner) checkRedriven(c *Client) string {
 	l := r.redriving
 	if l == nil {
 		return ""
 	}
 	for _, source := range l.sources {
-		missing, payloads, stuck := l.passedLetters(c, graveyard(source))
+		missing, payloads, stuck := l.redrivenLetters(c, graveyard(source))
 		if stuck != "" {
 			return stuck
 		}
@@ -184,16 +207,20 @@ func (r *Runner) checkRedriven(c *Client) string {
 		}
 		for _, payload := range payloads {
 			if n := missing[payload]; n < 0 || (n > 0 && complete) {
-				r.World.Violate(redriveRepublishes, "payload %d has %d passed letters in %s more than copies",
+				r.World.Violate(redriveRepublishes, "payload %d has %d redriven letters in %s more than copies",
 					payload, n, graveyard(source))
 			}
+		}
+		if complete {
+			l.checkSightings(source)
 		}
 	}
 	return ""
 }
 
-// passedLetters counts the letters of a topic's final logs that redrives have passed, and lists all payloads.
-func (l *redriveLoad) passedLetters(c *Client, topic string) (passed map[uint64]int, payloads []uint64, stuck string) {
+// redrivenLetters counts the redriven letters of a topic's final logs, and lists all payloads.
+func (l *redriveLoad) redrivenLetters(c *Client, topic string,
+) (redriven map[uint64]int, payloads []uint64, stuck string) {
 	var positions []call.PartitionOffset
 	for _, log := range l.run.finalLogs(topic) {
 		for _, m := range log.Messages {
@@ -201,23 +228,27 @@ func (l *redriveLoad) passedLetters(c *Client, topic string) (passed map[uint64]
 			payloads = append(payloads, m.Payload)
 		}
 	}
-	passed = map[uint64]int{}
+	redriven = map[uint64]int{}
 	for from := 0; from < len(positions) && stuck == ""; from += positionsPerRequest {
 		q := &call.GetRedrive{Topic: topic, Positions: positions[from:min(from+positionsPerRequest, len(positions))]}
 		done := l.run.must(c, q, func(result call.ClientResult) {
-			for i, isPassed := range result.(*call.GetRedriveResult).Passed {
-				if isPassed {
-					passed[payloads[from+i]]++
-					l.passed[topic] = append(l.passed[topic], positions[from+i])
+			for i, state := range result.(*call.GetRedriveResult).States {
+				letter := letterState{positions[from+i], state}
+				l.checkState(topic, letter)
+				if state != call.LetterWaiting {
+					l.finished[topic] = append(l.finished[topic], letter)
+				}
+				if state == call.LetterRedriven || state == call.LetterHandled {
+					redriven[payloads[from+i]]++
 				}
 			}
 		})
 		stuck = l.run.Until(done, "reading the state of the redrives")
 	}
-	return passed, payloads, stuck
+	return redriven, payloads, stuck
 }
 
-// checkRedrivesRestored requires that the backup of an idle cluster knows which letters were republished.
+// checkRedrivesRestored requires that the backup of an idle cluster knows what became of each letter.
 func (d *drill) checkRedrivesRestored() string {
 	l := d.source.redriving
 	if l == nil || !d.exact {
@@ -225,17 +256,20 @@ func (d *drill) checkRedrivesRestored() string {
 	}
 	for _, source := range l.sources {
 		q := &call.GetRedrive{Topic: graveyard(source)}
-		for _, at := range l.passed[q.Topic] {
+		var want []call.LetterState
+		for _, at := range l.finished[q.Topic] {
 			if at.Offset < d.recovered(q.Topic, at.Partition).End && len(q.Positions) < positionsPerRequest {
-				q.Positions = append(q.Positions, at)
+				q.Positions = append(q.Positions, at.PartitionOffset)
+				want = append(want, at.state)
 			}
 		}
 		result, stuck := d.call(q)
 		if result == nil {
 			return stuck
 		}
-		if i := slices.Index(result.(*call.GetRedriveResult).Passed, false); i >= 0 {
-			d.World.Violate(redriveRepublishes, "letter %+v of %s waits again after a restore", q.Positions[i], q.Topic)
+		if got := result.(*call.GetRedriveResult).States; !slices.Equal(got, want) {
+			d.World.Violate(redriveRepublishes, "the letters of %s have the states %v after a restore, not %v",
+				q.Topic, got, want)
 		}
 	}
 	return ""

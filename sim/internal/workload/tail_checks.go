@@ -163,7 +163,7 @@ func (t *tailRecord) checkLog(log *checker.FinalLog) {
 	}
 	for _, m := range log.Messages {
 		isPassed := p.first <= m.Offset && m.Offset < p.position.Offset
-		isWanted := isPassed && (t.filter == "" || t.runner.passesFilter[m.Payload])
+		isWanted := isPassed && m.Only == "" && (t.filter == "" || t.runner.passesFilter[m.Payload])
 		switch id, wasSeen := p.seen[m.Offset]; {
 		case wasSeen != isWanted:
 			t.violate(log.Partition, "offset %d: seen is %t, but should be %t", m.Offset, wasSeen, isWanted)

@@ -10,6 +10,7 @@ import (
 type transferProgress struct {
 	applied, closed uint64
 	epoch           model.Epoch
+	end             model.Offset // of the log
 }
 
 // checkTransfers runs after a replica of a partition has applied entries. An offset that opened again would be
@@ -19,9 +20,18 @@ func (v *Invariants) checkTransfers(n *Node, view *replica.View, m *partition.Ma
 	if view.Applied <= was.applied || v.w.wasSetBack() {
 		return
 	}
-	now := transferProgress{view.Applied, outbox.Open.Closed(), outbox.Epoch}
+	now := transferProgress{view.Applied, outbox.Open.Closed(), outbox.Epoch, m.HighWatermark()}
 	if now.closed < was.closed || now.epoch < was.epoch {
 		v.w.Violate("transfers never go back", "%s group %d went from %+v to %+v", n.ID, view.Group, was, now)
 	}
 	v.transfers[view.Group] = now
+}
+
+// LogEnds returns, for each partition's group, the offset below which some replica has stored and applied all messages.
+func (v *Invariants) LogEnds() map[model.GroupID]model.Offset {
+	ends := map[model.GroupID]model.Offset{}
+	for group, progress := range v.transfers {
+		ends[group] = progress.end
+	}
+	return ends
 }

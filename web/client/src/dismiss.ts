@@ -1,5 +1,6 @@
 import { options, position, signal } from "./check.js";
 import type { Connection } from "./connection.js";
+import { invalid } from "./errors.js";
 import { selectLetters } from "./redrive.js";
 
 export interface DismissOptions {
@@ -12,6 +13,10 @@ const dismissOptions = options<DismissOptions>("dismissDeadLetters", { message: 
 
 export async function dismiss(connection: Connection, topic: string, given?: DismissOptions): Promise<number> {
   const selection = dismissOptions(given);
+  // A search that found no letter must not dismiss all of them.
+  if (given && "message" in given && !given.message) {
+    throw invalid("message", "is undefined; leave it out to dismiss all dead letters");
+  }
   let dismissed = 0;
   for (const part of await selectLetters(connection, topic, selection)) {
     for (let more = true; more;) {

@@ -2,18 +2,19 @@ import type { CallOptions } from "@connectrpc/connect";
 import type { RedriveResponse } from "./api.js";
 import { callback, flag, options, position, signal, text } from "./check.js";
 import type { Connection } from "./connection.js";
+import { invalid } from "./errors.js";
 
 export interface RedriveOptions {
-  /** Delivers each message only to the subscription in which it failed. */
+  /** @deprecated It states the default. Leave `to` out instead. */
   onlyFailed?: boolean;
-  /** Republishes to this topic instead of each message's origin. */
-  to?: string;
-  /** Republishes only this message, even if a redrive has passed it. */
-  message?: { partition: number; offset: bigint };
   /**
-   * Leaves the messages that cannot be republished waiting, so the next redrive tries them again. Without it, they
-   * count as dismissed.
+   * Publishes to this topic, for all of its subscriptions and readers. Without it, only the subscription in which a
+   * message failed gets it.
    */
+  to?: string;
+  /** Republishes only this message, even if it does not wait. */
+  message?: { partition: number; offset: bigint };
+  /** @deprecated Messages that cannot be republished always keep waiting. */
   keepSkipped?: boolean;
   /** Reports what the redrive would do now, and changes nothing. */
   dryRun?: boolean;
@@ -53,9 +54,13 @@ export async function selectLetters(
 
 export async function redrive(connection: Connection, topic: string, given?: RedriveOptions): Promise<RedriveResult> {
   const { onlyFailed, to, message, keepSkipped, dryRun, onProgress, signal } = redriveOptions(given);
+  if (onlyFailed === false && !to) throw invalid("onlyFailed", "cannot be false; name a topic with `to` instead");
+  if (keepSkipped === false) throw invalid("keepSkipped", "cannot be false; dismiss the skipped messages instead");
+  // Nodes of release 0.7.0 have other defaults.
+  const settings = { topic, toTopic: to, onlyFailedSubscription: onlyFailed ?? !to, keepSkipped: true };
   const result = { redriven: 0, skipped: 0 };
   for (const part of await selectLetters(connection, topic, { message, signal })) {
-    const request = { ...part, topic, toTopic: to, onlyFailedSubscription: onlyFailed, keepSkipped, startOffset: 0n };
+    const request = { ...part, ...settings, startOffset: 0n };
     const step = async (call: CallOptions) => {
       if (!dryRun) return connection.redriveOnce.redrive(request, call);
       const preview = await connection.deadLettersOnce.previewRedrive({ redrive: request }, call);

@@ -640,8 +640,10 @@ test("a dry run changes nothing, and a dismissed letter is not redriven", async 
   expect(await client.redrive(dead, { dryRun: true })).toEqual({ redriven: 3, skipped: 0 });
   expect(await client.dismissDeadLetters(dead, { message: { partition: 0, offset: 0n } })).toBe(1);
   await client.admin.createSubscription({ topic, name: "other", start: { case: "latest", value: {} } });
-  await client.redrive(dead, { onlyFailed: true, message: { partition: 0, offset: 1n } });
-  expect(await client.redrive(dead)).toEqual({ redriven: 1, skipped: 0 });
+  await expect(client.dismissDeadLetters(dead, { message: undefined })).rejects.toThrow(/^message is undefined/);
+  await expect(client.redrive(dead, { onlyFailed: false })).rejects.toThrow(/^onlyFailed cannot be false/);
+  await client.redrive(dead, { message: { partition: 0, offset: 1n } });
+  expect(await client.redrive(dead, { to: topic })).toEqual({ redriven: 1, skipped: 0 });
   expect(await client.dismissDeadLetters(dead)).toBe(0);
   for (const [name, first] of [
     [subscription, 3n],

@@ -471,10 +471,10 @@ test("redrive dead letters, sharing progress with the CLI", async ({ page }) => 
   await expect(page.getByRole("status")).toHaveText("Republished 6 messages");
   await expect(page.getByText("0: not a dead letter")).toBeVisible();
   await expect(page.getByText("1 waiting")).toBeVisible();
-  await expect(page.getByText("Passed", { exact: true })).toHaveCount(6);
+  await expect(page.getByText("Redriven", { exact: true })).toHaveCount(6);
   await screenshot(page, "redriven");
   expect(await consume("jobs/run", 6)).toEqual(range(6));
-  expect((await cluster.cli("dlq", "list", "jobs.dead")).match(/ passed /g)).toHaveLength(6);
+  expect((await cluster.cli("dlq", "list", "jobs.dead")).match(/ redriven /g)).toHaveLength(6);
 
   await rows(page).filter({ hasText: '"id":3' }).click();
   await expect(page.locator(".letter-error")).toHaveText("<b>no stock</b>");

@@ -54,7 +54,7 @@ var (
 
 // DeadLetterServiceClient is a client for the tapedeck.v1.DeadLetterService service.
 type DeadLetterServiceClient interface {
-	// DismissDeadLetters passes up to 1,000 waiting messages of one partition without republishing
+	// DismissDeadLetters ends the wait of up to 1,000 messages of one partition without republishing
 	// them. They stay in the topic until retention deletes them, which then is no loss. Repeat the
 	// call until remaining is 0. With offset or end_offset, it is safe to repeat after any error.
 	DismissDeadLetters(context.Context, *v1.DismissDeadLettersRequest) (*v1.DismissDeadLettersResponse, error)
@@ -71,7 +71,7 @@ func NewDeadLetterServiceClient(client *connect.Client) DeadLetterServiceClient 
 
 // DeadLetterServiceHandler is an implementation of the tapedeck.v1.DeadLetterService service.
 type DeadLetterServiceHandler interface {
-	// DismissDeadLetters passes up to 1,000 waiting messages of one partition without republishing
+	// DismissDeadLetters ends the wait of up to 1,000 messages of one partition without republishing
 	// them. They stay in the topic until retention deletes them, which then is no loss. Repeat the
 	// call until remaining is 0. With offset or end_offset, it is safe to repeat after any error.
 	DismissDeadLetters(context.Context, *v1.DismissDeadLettersRequest) (*v1.DismissDeadLettersResponse, error)

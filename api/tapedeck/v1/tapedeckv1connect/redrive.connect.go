@@ -54,8 +54,8 @@ var (
 // RedriveServiceClient is a client for the tapedeck.v1.RedriveService service.
 type RedriveServiceClient interface {
 	// Redrive republishes the next waiting messages of one partition, each exactly once, and responds
-	// when they are stored. Repeat the call until remaining is 0. Without offset, it is safe to repeat
-	// after any error.
+	// when they are stored. Repeat the call with start_offset until remaining is 0. Without offset, it
+	// is safe to repeat after any error.
 	Redrive(context.Context, *v1.RedriveRequest) (*v1.RedriveResponse, error)
 	// GetRedriveState counts the waiting messages of a topic.
 	GetRedriveState(context.Context, *v1.GetRedriveStateRequest) (*v1.GetRedriveStateResponse, error)
@@ -70,8 +70,8 @@ func NewRedriveServiceClient(client *connect.Client) RedriveServiceClient {
 // RedriveServiceHandler is an implementation of the tapedeck.v1.RedriveService service.
 type RedriveServiceHandler interface {
 	// Redrive republishes the next waiting messages of one partition, each exactly once, and responds
-	// when they are stored. Repeat the call until remaining is 0. Without offset, it is safe to repeat
-	// after any error.
+	// when they are stored. Repeat the call with start_offset until remaining is 0. Without offset, it
+	// is safe to repeat after any error.
 	Redrive(context.Context, *v1.RedriveRequest) (*v1.RedriveResponse, error)
 	// GetRedriveState counts the waiting messages of a topic.
 	GetRedriveState(context.Context, *v1.GetRedriveStateRequest) (*v1.GetRedriveStateResponse, error)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/kafkacodec"
@@ -136,6 +137,7 @@ func (r *partitionReader) readUnreserved() readResult {
 
 // convert charges the records of a read, and puts them into the result.
 func (r *partitionReader) convert(read *call.FetchResult) *model.Error {
+	read.Batches = deadletter.WithoutPrivate(read.Batches)
 	size, converted := estimateRecords(&r.encoder, read)
 	if !r.charge(size) {
 		r.need = size

@@ -50,7 +50,7 @@ func TestLargeRecordsSurviveRedriveAndRepublishing(t *testing.T) {
 	})
 	unsubscribe()
 	running.Wait()
-	equal(t, "redrive", must(c.native.Redrive(ctx, client.RedriveRequest{Topic: "dead"})),
+	equal(t, "redrive", must(c.native.Redrive(ctx, client.RedriveRequest{Topic: "dead", To: "u"})),
 		client.RedriveResult{Redriven: len(records)})
 	eventually(t, "all are redriven", func() bool {
 		return c.fetch(kafkatest.Fetch("u", 0))[0].HighWatermark == int64(2*len(records))

@@ -26,10 +26,15 @@ func TestARedrivenRecordReturnsToItsPartition(t *testing.T) {
 	eventually(t, "the dead letter", func() bool { return c.fetch(kafkatest.Fetch("dead", 0))[0].HighWatermark == 1 })
 
 	first := []*tapedeckv1.LetterPosition{{}}
-	for _, r := range []client.RedriveRequest{{}, {OnlyFailed: true}, {To: "other"}} {
+	for _, r := range []client.RedriveRequest{{}, {To: "u"}, {}, {To: "other"}} {
 		r.Topic, r.Positions = "dead", first
 		must(c.native.Redrive(ctx, r))
 	}
-	equal(t, "the key's partition", values(c.fetch(kafkatest.Fetch("u", 0, 0))[chosen]), "0=v 1=v 2=v")
+	equal(t, "the key's partition", values(c.fetch(kafkatest.Fetch("u", 0, 0))[chosen]), "0=v 2=v")
+	// The copies for the subscription are in the same partition. A consumer gets past the last one without a record.
+	last := c.fetch(kafkatest.Fetch("u", 3*int64(1-chosen), 3*int64(chosen)))[chosen]
+	equal(t, "the end", last.HighWatermark, 4)
+	equal(t, "the last copy", values(last), "")
+	equal(t, "has an empty batch", len(last.RecordBatches) > 0, true)
 	equal(t, "another topic", c.fetch(kafkatest.Fetch("other", 0, 0))[hashed].HighWatermark, 1)
 }

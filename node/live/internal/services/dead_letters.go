@@ -32,7 +32,10 @@ func (s deadLetterService) DismissDeadLetters(
 func (s deadLetterService) PreviewRedrive(
 	ctx context.Context, req *tapedeckv1.PreviewRedriveRequest,
 ) (*tapedeckv1.PreviewRedriveResponse, error) {
-	c := toRedrive(req.GetRedrive())
+	c, err := toRedrive(req.GetRedrive())
+	if err != nil {
+		return nil, s.dispatcher.WireError(err)
+	}
 	c.DryRun = true
 	return respond(ctx, s.dispatcher, c, func(r *call.RedriveResult) *tapedeckv1.PreviewRedriveResponse {
 		return &tapedeckv1.PreviewRedriveResponse{Outcome: fromRedrive(r, c.Partition)}

@@ -15,21 +15,26 @@ type redriveService struct{ dispatcher *Dispatcher }
 func (s redriveService) Redrive(
 	ctx context.Context, req *tapedeckv1.RedriveRequest,
 ) (*tapedeckv1.RedriveResponse, error) {
-	c := toRedrive(req)
+	c, err := toRedrive(req)
+	if err != nil {
+		return nil, s.dispatcher.WireError(err)
+	}
 	return respond(ctx, s.dispatcher, c, func(r *call.RedriveResult) *tapedeckv1.RedriveResponse {
 		return fromRedrive(r, c.Partition)
 	})
 }
 
-func toRedrive(req *tapedeckv1.RedriveRequest) *call.Redrive {
+func toRedrive(req *tapedeckv1.RedriveRequest) (*call.Redrive, *model.Error) {
+	if req.GetToTopic() != "" && req.GetOnlyFailedSubscription() {
+		return nil, model.Invalid("to_topic", "cannot be combined with delivery to only the failed subscription")
+	}
 	c := &call.Redrive{Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()),
 		End: model.Offset(req.GetEndOffset()), MaxMessages: req.GetMaxMessages(),
-		To: req.GetToTopic(), OnlyFailed: req.GetOnlyFailedSubscription(),
-		KeepSkipped: req.GetKeepSkipped(), Start: model.Offset(req.GetStartOffset())}
+		To: req.GetToTopic(), Start: model.Offset(req.GetStartOffset())}
 	if req != nil {
 		c.Only = (*model.Offset)(req.Offset)
 	}
-	return c
+	return c, nil
 }
 
 func fromRedrive(r *call.RedriveResult, p model.Partition) *tapedeckv1.RedriveResponse {
@@ -54,6 +59,18 @@ func (s redriveService) GetRedriveState(
 		c.Positions = append(c.Positions, position(at.GetPartition(), at.GetOffset()))
 	}
 	return respond(ctx, s.dispatcher, c, func(r *call.GetRedriveResult) *tapedeckv1.GetRedriveStateResponse {
-		return &tapedeckv1.GetRedriveStateResponse{Waiting: r.Waiting, Passed: r.Passed, Backlog: fromBacklog(&r.Backlog)}
+		out := &tapedeckv1.GetRedriveStateResponse{Waiting: r.Waiting, Backlog: fromBacklog(&r.Backlog)}
+		for _, state := range r.States {
+			out.States = append(out.States, letterStates[state])
+			out.Passed = append(out.Passed, state != call.LetterWaiting)
+		}
+		return out
 	})
+}
+
+var letterStates = map[call.LetterState]tapedeckv1.LetterState{
+	call.LetterWaiting:   tapedeckv1.LetterState_LETTER_STATE_WAITING,
+	call.LetterRedriven:  tapedeckv1.LetterState_LETTER_STATE_REDRIVEN,
+	call.LetterDismissed: tapedeckv1.LetterState_LETTER_STATE_DISMISSED,
+	call.LetterHandled:   tapedeckv1.LetterState_LETTER_STATE_HANDLED,
 }

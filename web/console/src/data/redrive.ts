@@ -1,4 +1,5 @@
 import type { Message } from "@tapedeck/client";
+import { LetterState } from "@tapedeck/client/api";
 import { detailPollMs, listPollMs, usePoll } from "./queries";
 import { client } from "./session";
 
@@ -11,22 +12,27 @@ export function useRedriveState(topic: string, intervalMs = detailPollMs) {
 }
 
 /** The positions that rows have asked for, and the one request that will answer them, by topic. */
-const lookups = new Map<string, { positions: { partition: number; offset: bigint }[]; passed: Promise<boolean[]> }>();
+const lookups = new Map<
+  string,
+  { positions: { partition: number; offset: bigint }[]; states: Promise<LetterState[]> }
+>();
 
-async function isPassed(topic: string, { partition, offset }: Message): Promise<boolean> {
+async function stateOf(topic: string, { partition, offset }: Message): Promise<LetterState> {
   let lookup = lookups.get(topic);
   if (!lookup) {
     const positions: { partition: number; offset: bigint }[] = [];
-    const passed = new Promise((resolve) => setTimeout(resolve, 20)).then(async () => {
+    const states = new Promise((resolve) => setTimeout(resolve, 20)).then(async () => {
       lookups.delete(topic);
-      return (await client.redrives.getRedriveState({ topic, positions })).passed;
+      const { states, passed } = await client.redrives.getRedriveState({ topic, positions });
+      // A node of release 0.7.0 sends no states.
+      return states.length > 0 ? states : passed.map((done) => (done ? LetterState.HANDLED : LetterState.WAITING));
     });
-    lookups.set(topic, (lookup = { positions, passed }));
+    lookups.set(topic, (lookup = { positions, states }));
   }
   const index = lookup.positions.push({ partition, offset }) - 1;
-  return (await lookup.passed)[index]!;
+  return (await lookup.states)[index]!;
 }
 
-export function usePassed(topic: string, letter: Message) {
-  return usePoll(["passed", topic, letter.partition, String(letter.offset)], listPollMs, () => isPassed(topic, letter));
+export function useLetterState(topic: string, letter: Message) {
+  return usePoll(["letter", topic, letter.partition, String(letter.offset)], listPollMs, () => stateOf(topic, letter));
 }

@@ -1,10 +1,10 @@
 import type { Message } from "@tapedeck/client";
-import { Permission } from "@tapedeck/client/api";
+import { LetterState, Permission } from "@tapedeck/client/api";
 import { Check, MailWarning, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { Link } from "wouter";
 import { listPollMs, useSubscriptions, useTopic } from "../data/queries";
-import { letterAttribute, usePassed, useRedriveState } from "../data/redrive";
+import { letterAttribute, useLetterState, useRedriveState } from "../data/redrive";
 import { client } from "../data/session";
 import { count, escapeControls, none, plural } from "../format";
 import { Action, FormDialog } from "../ui/dialog";
@@ -24,33 +24,41 @@ interface RedriveReport {
   examples: string[];
 }
 
-function Receivers() {
-  const [onlyFailed, setOnlyFailed] = useState(false);
-  return (
-    <>
-      <label className="row">
-        <input type="checkbox" name="onlyFailed" onChange={(event) => setOnlyFailed(event.target.checked)} /> Deliver
-        only to the subscription that failed
-      </label>
-      {!onlyFailed && (
-        <Notice tone="warn">
-          Every subscription of the original topic receives a redriven message, including those that have already
-          processed it. In a compacted topic, it also replaces a newer value of its key, or revives a deleted key.
-        </Notice>
-      )}
-    </>
-  );
-}
+const finishedStates = new Map([
+  [LetterState.REDRIVEN, { label: "Redriven", title: "Its copy is stored" }],
+  [LetterState.DISMISSED, { label: "Dismissed", title: "It was marked as dealt with" }],
+  [LetterState.HANDLED, { label: "Handled", title: "It was redriven or dismissed before cluster version 8" }],
+]);
 
 function RedriveState({ topic, letter }: { topic: string; letter: Message }) {
-  const passed = current(usePassed(topic, letter));
-  if (passed === undefined) return none;
-  return passed ? (
-    <Badge tone="plain" title="This message was redriven or dismissed, or a client passed it after a skip">
-      Passed
+  const state = current(useLetterState(topic, letter));
+  if (state === undefined) return none;
+  const finished = finishedStates.get(state);
+  return finished ? (
+    <Badge tone="plain" title={finished.title}>
+      {finished.label}
     </Badge>
   ) : (
     <Badge tone="warn">Waiting</Badge>
+  );
+}
+
+/** Offers the original topic as the target, whose subscriptions then all get the message. */
+function Receivers({ topic }: { topic: string }) {
+  const [toAll, setToAll] = useState(false);
+  return (
+    <>
+      <label className="row">
+        <input type="checkbox" name="toAll" onChange={(event) => setToAll(event.target.checked)} /> Publish to every
+        subscription of <Name>{topic}</Name>
+      </label>
+      {toAll && (
+        <Notice tone="warn">
+          Subscriptions that have already processed the message receive it again. In a compacted topic, it also replaces
+          a newer value of its key, or revives a deleted key.
+        </Notice>
+      )}
+    </>
   );
 }
 
@@ -216,11 +224,9 @@ function RedriveAll({
 }) {
   const [controller] = useState(() => new AbortController());
   useEffect(() => () => controller.abort(), [controller]);
-  const redrive = async (field: (name: string) => string) => {
+  const redrive = async () => {
     let report: RedriveReport = { skipped: 0, examples: [] };
     const { redriven } = await client.redrive(topic, {
-      onlyFailed: field("onlyFailed") !== "",
-      keepSkipped: true,
       signal: controller.signal,
       onProgress: ({ skipped }) => {
         const examples = skipped.map((s) => `Partition ${s.partition}, offset ${s.offset}: ${s.reason}`);
@@ -235,17 +241,16 @@ function RedriveAll({
       <p>
         This republishes{" "}
         <strong>{waiting === undefined ? "all waiting messages" : plural(waiting, "waiting message")}</strong> to{" "}
-        {waiting === 1n ? "its original topic" : "their original topics"}. Closing this dialog stops the redrive, and
-        the next one continues from there.
+        {waiting === 1n ? "the subscription in which it" : "the subscriptions in which they"} failed. Closing this
+        dialog stops the redrive, and the next one continues from there.
       </p>
-      <Receivers />
     </FormDialog>
   );
 }
 
 function Dismiss({ topic, waiting, letter }: { topic: string; waiting?: bigint; letter?: Message }) {
   const dismiss = async () =>
-    `Dismissed ${plural(await client.dismissDeadLetters(topic, { message: letter }), "message")}`;
+    `Dismissed ${plural(await client.dismissDeadLetters(topic, letter && { message: letter }), "message")}`;
   const all = waiting === undefined ? "all waiting messages" : plural(waiting, "waiting message");
   return (
     <FormDialog title="Dismiss dead letters" submit="Dismiss" disabled={waiting === 0n} onSubmit={dismiss}>
@@ -265,7 +270,7 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
   const redrive = async (field: (name: string) => string) => {
     await client.redrive(from, {
       message: letter,
-      onlyFailed: field("onlyFailed") !== "",
+      to: field("toAll") === "" ? undefined : topic,
       onProgress: ({ skipped }) => {
         if (skipped[0]) throw new Error(`The message was skipped: ${skipped[0].reason}`);
       },
@@ -290,14 +295,8 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
         </Action>
         <Action label="Redrive this message" Icon={Undo2} needs={[Permission.PUBLISH, topic]}>
           <FormDialog title="Redrive one message" submit="Redrive" onSubmit={redrive}>
-            <p>
-              This republishes the message to{" "}
-              <strong>
-                <Name>{topic}</Name>
-              </strong>
-              , even if it was redriven before.
-            </p>
-            <Receivers />
+            <p>This republishes the message to the subscription in which it failed, even if it was redriven before.</p>
+            <Receivers topic={topic} />
           </FormDialog>
         </Action>
       </div>

@@ -92,7 +92,8 @@ function Actions({ topic }: Props) {
           and all of its messages. It cannot be undone.
         </p>
         <label className="row">
-          <input type="checkbox" name="force" /> Force: also delete its subscriptions, and block dead letters sent to it
+          <input type="checkbox" name="force" /> Force: also delete its subscriptions and waiting dead letters, and
+          block new ones
         </label>
       </DeleteAction>
       <CreateSubscriptionAction topic={topic.name} />

@@ -59,7 +59,7 @@ export const DismissDeadLettersRequestSchema: GenMessage<DismissDeadLettersReque
  */
 export type DismissDeadLettersResponse = Message<"tapedeck.v1.DismissDeadLettersResponse"> & {
   /**
-   * The number of messages that were waiting, and that this call has passed.
+   * The number of messages that were waiting, and that this call has dismissed.
    *
    * @generated from field: uint32 dismissed = 1;
    */
@@ -121,7 +121,7 @@ export const PreviewRedriveResponseSchema: GenMessage<PreviewRedriveResponse> = 
  */
 export const DeadLetterService: GenService<{
   /**
-   * DismissDeadLetters passes up to 1,000 waiting messages of one partition without republishing
+   * DismissDeadLetters ends the wait of up to 1,000 messages of one partition without republishing
    * them. They stay in the topic until retention deletes them, which then is no loss. Repeat the
    * call until remaining is 0. With offset or end_offset, it is safe to repeat after any error.
    *

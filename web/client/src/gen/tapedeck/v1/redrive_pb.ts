@@ -4,8 +4,8 @@
 // @generated from file tapedeck/v1/redrive.proto (package tapedeck.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Message } from "@bufbuild/protobuf";
@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/redrive.proto.
  */
 export const file_tapedeck_v1_redrive: GenFile = /*@__PURE__*/
-  fileDesc("Chl0YXBlZGVjay92MS9yZWRyaXZlLnByb3RvEgt0YXBlZGVjay52MSLcAQoOUmVkcml2ZVJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEhMKBm9mZnNldBgDIAEoBEgAiAEBEhIKCmVuZF9vZmZzZXQYBCABKAQSFAoMbWF4X21lc3NhZ2VzGAUgASgNEhAKCHRvX3RvcGljGAYgASgJEiAKGG9ubHlfZmFpbGVkX3N1YnNjcmlwdGlvbhgHIAEoCBIUCgxrZWVwX3NraXBwZWQYCCABKAgSFAoMc3RhcnRfb2Zmc2V0GAkgASgEQgkKB19vZmZzZXQi9gEKD1JlZHJpdmVSZXNwb25zZRIQCghyZWRyaXZlbhgBIAEoDRIrCgdza2lwcGVkGAIgAygLMhoudGFwZWRlY2sudjEuU2tpcHBlZExldHRlchIRCglyZW1haW5pbmcYAyABKAQSEAoId2FybmluZ3MYBCADKAkSOgoHdGFyZ2V0cxgFIAMoCzIpLnRhcGVkZWNrLnYxLlJlZHJpdmVSZXNwb25zZS5UYXJnZXRzRW50cnkSEwoLbmV4dF9vZmZzZXQYBiABKAQaLgoMVGFyZ2V0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEiQgoNU2tpcHBlZExldHRlchIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEg4KBnJlYXNvbhgDIAEoCSJXChZHZXRSZWRyaXZlU3RhdGVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEi4KCXBvc2l0aW9ucxgCIAMoCzIbLnRhcGVkZWNrLnYxLkxldHRlclBvc2l0aW9uIjMKDkxldHRlclBvc2l0aW9uEhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiawoXR2V0UmVkcml2ZVN0YXRlUmVzcG9uc2USDwoHd2FpdGluZxgBIAEoBBIOCgZwYXNzZWQYAiADKAgSLwoHYmFja2xvZxgDIAEoCzIeLnRhcGVkZWNrLnYxLkRlYWRMZXR0ZXJCYWNrbG9nIqEBChFEZWFkTGV0dGVyQmFja2xvZxIPCgd3YWl0aW5nGAEgASgEEg8KB2F0X21vc3QYAiABKAgSFgoOcmV0ZW50aW9uX3VzZWQYAyABKAESDAoEbG9zdBgEIAEoBBIyCg5sYXN0X2xvc3NfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIY29uc3VtZXIYBiABKAkyuQEKDlJlZHJpdmVTZXJ2aWNlEkQKB1JlZHJpdmUSGy50YXBlZGVjay52MS5SZWRyaXZlUmVxdWVzdBocLnRhcGVkZWNrLnYxLlJlZHJpdmVSZXNwb25zZRJhCg9HZXRSZWRyaXZlU3RhdGUSIy50YXBlZGVjay52MS5HZXRSZWRyaXZlU3RhdGVSZXF1ZXN0GiQudGFwZWRlY2sudjEuR2V0UmVkcml2ZVN0YXRlUmVzcG9uc2UiA5ACAUIDWgEtYgZwcm90bzM", [file_google_protobuf_timestamp]);
+  fileDesc("Chl0YXBlZGVjay92MS9yZWRyaXZlLnByb3RvEgt0YXBlZGVjay52MSLcAQoOUmVkcml2ZVJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEhMKBm9mZnNldBgDIAEoBEgAiAEBEhIKCmVuZF9vZmZzZXQYBCABKAQSFAoMbWF4X21lc3NhZ2VzGAUgASgNEhAKCHRvX3RvcGljGAYgASgJEiAKGG9ubHlfZmFpbGVkX3N1YnNjcmlwdGlvbhgHIAEoCBIUCgxrZWVwX3NraXBwZWQYCCABKAgSFAoMc3RhcnRfb2Zmc2V0GAkgASgEQgkKB19vZmZzZXQi9gEKD1JlZHJpdmVSZXNwb25zZRIQCghyZWRyaXZlbhgBIAEoDRIrCgdza2lwcGVkGAIgAygLMhoudGFwZWRlY2sudjEuU2tpcHBlZExldHRlchIRCglyZW1haW5pbmcYAyABKAQSEAoId2FybmluZ3MYBCADKAkSOgoHdGFyZ2V0cxgFIAMoCzIpLnRhcGVkZWNrLnYxLlJlZHJpdmVSZXNwb25zZS5UYXJnZXRzRW50cnkSEwoLbmV4dF9vZmZzZXQYBiABKAQaLgoMVGFyZ2V0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDToCOAEiQgoNU2tpcHBlZExldHRlchIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEg4KBnJlYXNvbhgDIAEoCSJXChZHZXRSZWRyaXZlU3RhdGVSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEi4KCXBvc2l0aW9ucxgCIAMoCzIbLnRhcGVkZWNrLnYxLkxldHRlclBvc2l0aW9uIjMKDkxldHRlclBvc2l0aW9uEhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQilQEKF0dldFJlZHJpdmVTdGF0ZVJlc3BvbnNlEg8KB3dhaXRpbmcYASABKAQSDgoGcGFzc2VkGAIgAygIEi8KB2JhY2tsb2cYAyABKAsyHi50YXBlZGVjay52MS5EZWFkTGV0dGVyQmFja2xvZxIoCgZzdGF0ZXMYBCADKA4yGC50YXBlZGVjay52MS5MZXR0ZXJTdGF0ZSKhAQoRRGVhZExldHRlckJhY2tsb2cSDwoHd2FpdGluZxgBIAEoBBIPCgdhdF9tb3N0GAIgASgIEhYKDnJldGVudGlvbl91c2VkGAMgASgBEgwKBGxvc3QYBCABKAQSMgoObGFzdF9sb3NzX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGNvbnN1bWVyGAYgASgJKpYBCgtMZXR0ZXJTdGF0ZRIcChhMRVRURVJfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRMRVRURVJfU1RBVEVfV0FJVElORxABEhkKFUxFVFRFUl9TVEFURV9SRURSSVZFThACEhoKFkxFVFRFUl9TVEFURV9ESVNNSVNTRUQQAxIYChRMRVRURVJfU1RBVEVfSEFORExFRBAEMrkBCg5SZWRyaXZlU2VydmljZRJECgdSZWRyaXZlEhsudGFwZWRlY2sudjEuUmVkcml2ZVJlcXVlc3QaHC50YXBlZGVjay52MS5SZWRyaXZlUmVzcG9uc2USYQoPR2V0UmVkcml2ZVN0YXRlEiMudGFwZWRlY2sudjEuR2V0UmVkcml2ZVN0YXRlUmVxdWVzdBokLnRhcGVkZWNrLnYxLkdldFJlZHJpdmVTdGF0ZVJlc3BvbnNlIgOQAgFCA1oBLWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message tapedeck.v1.RedriveRequest
@@ -33,7 +33,7 @@ export type RedriveRequest = Message<"tapedeck.v1.RedriveRequest"> & {
   partition: number;
 
   /**
-   * Republish only this message, even if it was passed before.
+   * Republish only this message, even if it does not wait.
    *
    * @generated from field: optional uint64 offset = 3;
    */
@@ -47,36 +47,37 @@ export type RedriveRequest = Message<"tapedeck.v1.RedriveRequest"> & {
   endOffset: bigint;
 
   /**
-   * The most messages to pass (default and maximum 1,000).
+   * The most messages to republish or skip (default and maximum 1,000).
    *
    * @generated from field: uint32 max_messages = 5;
    */
   maxMessages: number;
 
   /**
-   * Republish to this topic instead of each message's origin.
+   * Republish to this topic, for all of its subscriptions and readers. Without it, each message
+   * returns to its origin, where only the subscription in which it failed receives it.
    *
    * @generated from field: string to_topic = 6;
    */
   toTopic: string;
 
   /**
-   * Deliver each message only to the subscription in which it failed. Fetch still returns it.
+   * States the default, and so cannot be combined with to_topic.
    *
    * @generated from field: bool only_failed_subscription = 7;
    */
   onlyFailedSubscription: boolean;
 
   /**
-   * Leave skipped messages waiting, instead of passing them. Continue with start_offset, or the next
-   * call skips them again.
+   * States the default: skipped messages keep waiting.
    *
    * @generated from field: bool keep_skipped = 8;
    */
   keepSkipped: boolean;
 
   /**
-   * Start at this offset: 0, or the previous response's next_offset.
+   * Start at this offset: 0, or the previous response's next_offset. Otherwise the next call skips
+   * the same messages again.
    *
    * @generated from field: uint64 start_offset = 9;
    */
@@ -121,7 +122,7 @@ export type RedriveResponse = Message<"tapedeck.v1.RedriveResponse"> & {
   warnings: string[];
 
   /**
-   * The republished messages by topic, or by TOPIC/SUBSCRIPTION with only_failed_subscription.
+   * The republished messages by TOPIC/SUBSCRIPTION, or by topic with to_topic.
    *
    * @generated from field: map<string, uint32> targets = 5;
    */
@@ -143,7 +144,7 @@ export const RedriveResponseSchema: GenMessage<RedriveResponse> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_redrive, 1);
 
 /**
- * SkippedLetter is a message that cannot be republished.
+ * SkippedLetter is a message that cannot be republished. If it was waiting, it still is.
  *
  * @generated from message tapedeck.v1.SkippedLetter
  */
@@ -241,6 +242,13 @@ export type GetRedriveStateResponse = Message<"tapedeck.v1.GetRedriveStateRespon
    * @generated from field: tapedeck.v1.DeadLetterBacklog backlog = 3;
    */
   backlog?: DeadLetterBacklog | undefined;
+
+  /**
+   * One per position, in order.
+   *
+   * @generated from field: repeated tapedeck.v1.LetterState states = 4;
+   */
+  states: LetterState[];
 };
 
 /**
@@ -309,16 +317,60 @@ export const DeadLetterBacklogSchema: GenMessage<DeadLetterBacklog> = /*@__PURE_
   messageDesc(file_tapedeck_v1_redrive, 6);
 
 /**
- * RedriveService sends dead letters back. A dead letter waits until a redrive passes it, which
- * republishes it or skips it without keep_skipped, or until it is dismissed. It stays in its topic either way.
+ * LetterState says what became of a dead letter.
+ *
+ * @generated from enum tapedeck.v1.LetterState
+ */
+export enum LetterState {
+  /**
+   * @generated from enum value: LETTER_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * Also while its copy is on its way.
+   *
+   * @generated from enum value: LETTER_STATE_WAITING = 1;
+   */
+  WAITING = 1,
+
+  /**
+   * Its copy is stored.
+   *
+   * @generated from enum value: LETTER_STATE_REDRIVEN = 2;
+   */
+  REDRIVEN = 2,
+
+  /**
+   * @generated from enum value: LETTER_STATE_DISMISSED = 3;
+   */
+  DISMISSED = 3,
+
+  /**
+   * It was redriven or dismissed before cluster version 8, or the position has no message.
+   *
+   * @generated from enum value: LETTER_STATE_HANDLED = 4;
+   */
+  HANDLED = 4,
+}
+
+/**
+ * Describes the enum tapedeck.v1.LetterState.
+ */
+export const LetterStateSchema: GenEnum<LetterState> = /*@__PURE__*/
+  enumDesc(file_tapedeck_v1_redrive, 0);
+
+/**
+ * RedriveService sends dead letters back. A dead letter waits until its copy is stored, or until it
+ * is dismissed. It stays in its topic either way.
  *
  * @generated from service tapedeck.v1.RedriveService
  */
 export const RedriveService: GenService<{
   /**
    * Redrive republishes the next waiting messages of one partition, each exactly once, and responds
-   * when they are stored. Repeat the call until remaining is 0. Without offset, it is safe to repeat
-   * after any error.
+   * when they are stored. Repeat the call with start_offset until remaining is 0. Without offset, it
+   * is safe to repeat after any error.
    *
    * @generated from rpc tapedeck.v1.RedriveService.Redrive
    */

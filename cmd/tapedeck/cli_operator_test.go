@@ -38,7 +38,7 @@ func testSeekCounts(s shell) {
 	s.fails("subscription seek logs/seek --dry-run 4", "offset 4 of partition 0")
 	s.fails("subscription seek logs/seek --dry-run latest --partitions 1", "no partition 1")
 	s.fails("subscription seek logs/seek --dry-run --snapshot typo", `no snapshot "typo"`)
-	s.matches("subscription seek logs/seek 2100-01-01",
+	s.matches("subscription seek logs/seek 2100-01-01 --yes",
 		`^PARTITION  CURSOR\n0 +3\n(?s:.*)skipped 3 messages and replayed 0`)
 	for _, target := range []string{"earliest", "1h", "--snapshot start"} {
 		s.matches("subscription seek logs/seek --dry-run "+target, `would skip 0 messages and replay 3`)
@@ -55,7 +55,7 @@ func testPositions(s shell) {
 	s.ok("z\n", letter+"8")
 	for _, at := range []string{"0/2", "0:2", "0@2", "TOPIC/0@2"} {
 		inLogs, inDead := strings.Replace(at, "TOPIC", "logs", 1), strings.Replace(at, "TOPIC", "dead", 1)
-		s.matches("subscription seek logs/positions "+inLogs, `\n0 +2\n`)
+		s.matches("subscription seek logs/positions --yes "+inLogs, `\n0 +2\n`)
 		s.matches("fetch logs --offset "+inLogs, "^0/2\t\tc\n$")
 		s.matches("dlq show dead "+inDead, `payload +z`)
 	}

@@ -116,7 +116,7 @@ func TestCommandsOfAPersonsFirstHour(t *testing.T) {
 		t.Errorf("the rest:\n%s", rest)
 	}
 	s.ok("", "subscription seek orders/mail 0", "PARTITION")
-	s.ok("", "subscription seek orders/mail latest")
+	s.ok("", "subscription seek orders/mail latest --yes")
 	s.ok("", "subscription create orders/audit --from latest")
 	s.ok("", "subscription update orders/audit --ack-deadline 1m")
 	s.ok("", "subscription list orders", "orders/audit", "orders/mail", "1m ")

@@ -50,7 +50,7 @@ func TestDevServesKafka(t *testing.T) {
 	s.ok(`{"payload":"d","eventTime":"2200-01-02T00:00:00Z"}`, "pub new --format jsonl")
 	s.ok("", "group reset billing new 2200-01-01T00:00:00Z --dry-run", "new/0      1    3    4")
 	s.ok("", "group reset billing new earliest", "new/0      1    0    4")
-	s.ok("", "group reset billing new 0:2", "new/0      0    2    4")
+	s.ok("", "group reset billing new 0:2 --yes", "new/0      0    2    4")
 	s.fails("group reset billing new 5", "out of range")
 	s.ok("", "group list --json", `"topics":["new"]`, `"lag":"2"`)
 	s.ok("", "group describe billing", "lag 2")

@@ -132,7 +132,7 @@ func (q quietLog) checkFollowed(gapEnd int64) {
 	q.commit("probe", 1)
 	q.says("group reset probe quiet latest --dry-run", "would skip 20 messages and replay 0")
 	q.says("search quiet record", "found 21 messages in 21 of 21 messages")
-	q.says("subscription seek quiet/s latest", "skipped 21 messages and replayed 0")
+	q.says("subscription seek quiet/s latest --yes", "skipped 21 messages and replayed 0")
 	q.says("subscription seek quiet/s earliest", "skipped 0 messages and replayed 21")
 }
 

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
 )
 
@@ -18,15 +17,15 @@ func FuzzImport(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, format := range []string{"jsonl", "lines", "raw", "binary"} {
 			c := &pubCmd{Format: format, maxBytes: 1 << 10}
-			_ = c.readMessages(bytes.NewReader(data), func(m *client.Message) error { // most input is invalid
+			_ = c.readMessages(bytes.NewReader(data), func(m inputMessage) error { // most input is invalid
 				line, err := json.Marshal(struct {
 					Topic string `json:"topic"`
 					cli.MessageLine
-				}{MessageLine: cli.LineOf(m)})
+				}{MessageLine: cli.LineOf(m.Message)})
 				if err != nil {
 					t.Fatal(err)
 				}
-				got, err := c.parseJSON(line)
+				got, err := c.parseJSON(1, line)
 				if err != nil || !bytes.Equal(got.Key, m.Key) || !bytes.Equal(got.Payload, m.Payload) ||
 					!maps.Equal(got.Attributes, m.Attributes) || !got.EventTime.Equal(m.EventTime) {
 					t.Fatalf("%s: %+v became %+v: %v", format, m, got, err)

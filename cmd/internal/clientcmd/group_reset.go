@@ -17,6 +17,7 @@ type groupResetCmd struct {
 	Partitions []uint32 `help:"Reset only these partitions." placeholder:"N" env:"-"`
 	Create     bool     `help:"Create the group if it does not exist." env:"-"`
 	DryRun     bool     `help:"Show the new offsets, and change nothing." env:"-"`
+	Yes        bool     `help:"Skip unread messages without asking." env:"-"`
 }
 
 func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
@@ -29,13 +30,20 @@ func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 		return err
 	}
 	group, err := cl.GetGroup(ctx, c.Group)
-	if isNotFound(err) {
+	isNew := isNotFound(err)
+	if isNew {
 		err = c.allowNewGroup(ctx, cl, p.std, err)
 	}
 	if err != nil {
 		return err
 	}
 
+	rows, skipped, replayed := describeReset(req, topic, group)
+	if needsConsent := skipped > 0 && !isNew && !c.DryRun && !c.Yes; needsConsent {
+		if err := confirmSkip(ctx, p.std, skipped, "group "+cell(c.Group)); err != nil {
+			return err
+		}
+	}
 	summary := "skipped %s and replayed %d"
 	if c.DryRun {
 		summary = "dry run: the reset would skip %s and replay %d"
@@ -45,7 +53,6 @@ func (c *groupResetCmd) run(ctx context.Context, cl *client.Client, p *printer) 
 	} else if err := cl.SetGroupOffsets(ctx, req); err != nil {
 		return err
 	}
-	rows, skipped, replayed := describeReset(req, topic, group)
 	err = p.proto(req, func() error { return p.table("PARTITION OLD NEW END", rows) })
 	p.std.Notef(summary, cli.Count(skipped, "message"), replayed)
 	return err

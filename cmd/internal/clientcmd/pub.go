@@ -21,7 +21,7 @@ type pubCmd struct {
 	File         string            `help:"Read this file instead of standard input." placeholder:"FILE" env:"-"`
 	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
 	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
-	Key          string            `help:"Key for every message." xor:"key"`
+	Key          string            `help:"Key for every message that has none." xor:"key"`
 	Tombstone    bool              `help:"${tombstone_help}" env:"-"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
 	Attribute    map[string]string `help:"${attribute_help}" placeholder:"NAME=VALUE"`
@@ -29,7 +29,17 @@ type pubCmd struct {
 	At           string            `help:"${pub_at_help}" placeholder:"TIME" env:"-" xor:"due"`
 	Delay        *time.Duration    `help:"Schedule the messages after this delay, such as 10m or 7d." env:"-" xor:"due"`
 
-	maxBytes int // of a message in the input
+	maxBytes       int    // of a message in the input
+	partitions     uint32 // of the topic; 0 if unknown
+	isCheckedFirst bool   // all input is parsed before any is published
+	inputTopic     string // the topic that earlier lines have named
+}
+
+// inputMessage is a message that pub has read.
+type inputMessage struct {
+	*client.Message
+	partition *uint32 // nil: the producer chooses
+	line      int     // from 1; 0 if the input has no lines
 }
 
 // published is a result in JSON.
@@ -78,7 +88,7 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			err = fmt.Errorf("%w; delivery is retried for %v even if --timeout is shorter", err, delivery)
 		}
 		if err != nil {
-			return fmt.Errorf("%s published, then: %w", cli.Count(t.stored(), "message"), err)
+			return fmt.Errorf("%s published, then: %w%s", cli.Count(t.stored(), "message"), err, t.lines.advice())
 		}
 		if p.json {
 			return nil
@@ -87,13 +97,15 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	})
 }
 
-// partitionIsThere checks the partition asked for, if one is, before anything is read.
+// partitionIsThere checks the partition asked for, if one is, before anything is read. It notes the
+// partition count for lines that name their own.
 func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error {
-	if c.Partition == nil {
+	if c.Partition == nil && c.Format != "jsonl" {
 		return nil
 	}
 	t, err := topicOf(ctx, cl, c.Topic)
-	if err == nil && t != nil && *c.Partition >= t.GetPartitions() {
+	c.partitions = t.GetPartitions()
+	if err == nil && t != nil && c.Partition != nil && *c.Partition >= t.GetPartitions() {
 		err = fmt.Errorf("--partition %d is out of range; the partition count of topic %q is %d",
 			*c.Partition, c.Topic, t.GetPartitions())
 	}
@@ -104,6 +116,7 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 type tally struct {
 	p      *printer
 	window *readAhead
+	lines  lineLedger
 	mu     sync.Mutex
 	count  int
 	err    error
@@ -150,21 +163,25 @@ func splitLines(data []byte, atEnd bool) (advance int, token []byte, err error) 
 
 func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *client.Producer, t *tally) error {
 	c.maxBytes = max(producer.MaxMessageBytes(), model.MaxMessageBytes)
-	err := c.readInput(in, func(m *client.Message) error {
+	err := c.readInput(in, func(m inputMessage) error {
 		size := len(m.Payload) + len(m.Key) + batch.Overhead
 		t.window.acquire(size)
 		began := time.Now()
 		done := func(r client.Result, err error) {
+			if err == nil {
+				t.lines.stored(m.line)
+			}
 			t.note(r, err)
 			t.window.release(size, time.Since(began))
 		}
-		switch {
-		case t.first() != nil:
+		if t.first() != nil {
 			return errStopReading
-		case c.Partition != nil:
-			return producer.PublishTo(ctx, *c.Partition, m, done)
 		}
-		return producer.PublishAsync(ctx, m, done)
+		t.lines.begin(m.line)
+		if m.partition != nil {
+			return producer.PublishTo(ctx, *m.partition, m.Message, done)
+		}
+		return producer.PublishAsync(ctx, m.Message, done)
 	})
 	if errors.Is(err, errStopReading) {
 		return nil // the caller reports t.first()

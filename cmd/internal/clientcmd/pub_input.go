@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -43,30 +44,39 @@ func (c *pubCmd) resolveSeparator() error {
 
 // readInput calls emit for each message of --file or stdin. A regular file is parsed once
 // beforehand, so that a format error does not leave it half published.
-func (c *pubCmd) readInput(stdin io.Reader, emit func(*client.Message) error) error {
+func (c *pubCmd) readInput(stdin io.Reader, emit func(inputMessage) error) error {
 	if c.Tombstone && c.Key != "" {
-		return emit(&client.Message{Key: []byte(c.Key), Attributes: c.Attribute, Tombstone: true})
+		m := c.newMessage(0, nil)
+		m.Tombstone = true
+		return emit(m)
 	}
 	if c.File == "" || c.File == "-" {
-		return c.readMessages(stdin, emit)
+		return c.readStream(stdin, emit)
 	}
 	f, err := os.Open(c.File)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-		if err := c.readMessages(f, func(*client.Message) error { return nil }); err != nil {
-			return fmt.Errorf("%s: %w", c.File, err)
-		}
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return c.readStream(f, emit)
+	}
+	return c.readTwice(f, c.File, emit)
+}
+
+// readTwice parses a file from its start before it emits any message.
+func (c *pubCmd) readTwice(f *os.File, name string, emit func(inputMessage) error) error {
+	c.isCheckedFirst = true
+	if err := c.readMessages(f, func(inputMessage) error { return nil }); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return err
 	}
 	return c.readMessages(f, emit)
 }
 
-func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) error {
+func (c *pubCmd) readMessages(in io.Reader, emit func(inputMessage) error) error {
 	if c.Tombstone {
 		emit = asTombstones(emit)
 	}
@@ -79,15 +89,17 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 		if len(payload) > c.maxBytes {
 			return c.tooLarge()
 		}
-		return emit(c.newMessage(payload))
+		return emit(c.newMessage(0, payload))
 	case "raw":
-		return c.eachLine(in, c.maxLineBytes(), splitLines, func(line []byte) error { return c.emitLine(line, emit) })
+		return c.eachLine(in, c.maxLineBytes(), splitLines, func(number int, line []byte) error {
+			return c.emitLine(number, line, emit)
+		})
 	case "jsonl":
-		return c.eachTextLine(in, jsonExpansion*c.maxLineBytes(), func(line []byte) error {
+		return c.eachTextLine(in, jsonExpansion*c.maxLineBytes(), func(number int, line []byte) error {
 			if len(bytes.TrimSpace(line)) == 0 {
 				return nil
 			}
-			m, err := c.parseJSON(line)
+			m, err := c.parseJSON(number, line)
 			if err != nil {
 				return err
 			}
@@ -102,8 +114,8 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(*client.Message) error) er
 }
 
 // asTombstones takes each payload as a key to delete.
-func asTombstones(emit func(*client.Message) error) func(*client.Message) error {
-	return func(m *client.Message) error {
+func asTombstones(emit func(inputMessage) error) func(inputMessage) error {
+	return func(m inputMessage) error {
 		if len(m.Payload) == 0 {
 			return errors.New("--tombstone needs a key, but the line is empty")
 		}
@@ -115,27 +127,29 @@ func asTombstones(emit func(*client.Message) error) func(*client.Message) error 
 // readLines implements --format lines. Empty lines are held back until text follows, which
 // drops those at the end of a file. Input without any text is published as it is, so that
 // `echo | tapedeck pub` sends an empty message.
-func (c *pubCmd) readLines(in io.Reader, emit func(*client.Message) error) error {
+func (c *pubCmd) readLines(in io.Reader, emit func(inputMessage) error) error {
 	empty, sawText := 0, false
+	lastEmpty := 0 // the number of the last line that is held back
 	flush := func() (err error) {
 		for ; empty > 0 && err == nil; empty-- {
-			err = emit(c.newMessage(nil))
+			err = emit(c.newMessage(lastEmpty-empty+1, nil))
 		}
 		return err
 	}
-	err := c.eachTextLine(in, c.maxLineBytes(), func(line []byte) error {
+	err := c.eachTextLine(in, c.maxLineBytes(), func(number int, line []byte) error {
 		switch {
 		case c.KeySeparator != "" && len(bytes.TrimSpace(line)) == 0 && !bytes.Contains(line, []byte(c.KeySeparator)):
 			return nil
 		case len(line) == 0:
 			empty++
+			lastEmpty = number
 			return nil
 		}
 		sawText = true
 		if err := flush(); err != nil {
 			return err
 		}
-		return c.emitLine(line, emit)
+		return c.emitLine(number, line, emit)
 	})
 	if err != nil || sawText {
 		return err
@@ -143,9 +157,9 @@ func (c *pubCmd) readLines(in io.Reader, emit func(*client.Message) error) error
 	return flush()
 }
 
-// eachLine calls do with each line of at most limit bytes, without its LF. The line is
+// eachLine calls do with each line and its number. A line has at most limit bytes, lacks its LF, and is
 // valid only during the call.
-func (c *pubCmd) eachLine(in io.Reader, limit int, split bufio.SplitFunc, do func(line []byte) error) error {
+func (c *pubCmd) eachLine(in io.Reader, limit int, split bufio.SplitFunc, do func(int, []byte) error) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(make([]byte, 64<<10), limit)
 	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
@@ -153,7 +167,7 @@ func (c *pubCmd) eachLine(in io.Reader, limit int, split bufio.SplitFunc, do fun
 	})
 	n := 1
 	for ; lines.Scan(); n++ {
-		if err := do(lines.Bytes()); err != nil {
+		if err := do(n, lines.Bytes()); err != nil {
 			return fmt.Errorf("line %d: %w", n, err)
 		}
 	}
@@ -168,7 +182,7 @@ func (c *pubCmd) eachLine(in io.Reader, limit int, split bufio.SplitFunc, do fun
 
 // eachTextLine is eachLine for text. Any line can start with a byte order mark, because
 // files are often concatenated.
-func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(line []byte) error) error {
+func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(number int, line []byte) error) error {
 	in, err := cli.DecodeText(in)
 	if err != nil {
 		return err
@@ -183,18 +197,19 @@ func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(line []byte) erro
 		first = first && advance == 0
 		return advance, line, err
 	}
-	return c.eachLine(in, limit, split, func(line []byte) error {
-		return do(bytes.TrimRight(bytes.TrimPrefix(line, []byte(cli.BOM)), "\r"))
+	return c.eachLine(in, limit, split, func(number int, line []byte) error {
+		return do(number, bytes.TrimRight(bytes.TrimPrefix(line, []byte(cli.BOM)), "\r"))
 	})
 }
 
-// newMessage returns a message with the key and attributes of the flags.
-func (c *pubCmd) newMessage(payload []byte) *client.Message {
-	return &client.Message{Key: []byte(c.Key), Payload: payload, Attributes: c.Attribute}
+// newMessage returns a message with the key, attributes and partition of the flags.
+func (c *pubCmd) newMessage(line int, payload []byte) inputMessage {
+	m := &client.Message{Key: []byte(c.Key), Payload: payload, Attributes: c.Attribute}
+	return inputMessage{Message: m, partition: c.Partition, line: line}
 }
 
-func (c *pubCmd) emitLine(line []byte, emit func(*client.Message) error) error {
-	m := c.newMessage(bytes.Clone(line))
+func (c *pubCmd) emitLine(number int, line []byte, emit func(inputMessage) error) error {
+	m := c.newMessage(number, bytes.Clone(line))
 	if c.KeySeparator != "" {
 		var found bool
 		if m.Key, m.Payload, found = bytes.Cut(m.Payload, []byte(c.KeySeparator)); !found {
@@ -204,13 +219,19 @@ func (c *pubCmd) emitLine(line []byte, emit func(*client.Message) error) error {
 	return emit(m)
 }
 
-// parseJSON is the inverse of lineOf. Fields that the broker assigns are ignored.
-func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
+// parseJSON is the inverse of lineOf. The offset and the times that the broker assigns are ignored.
+func (c *pubCmd) parseJSON(number int, line []byte) (inputMessage, error) {
+	var none inputMessage
 	var l struct {
 		cli.MessageLine
-		EventTime string `json:"eventTime"`
-		Topic     string `json:"topic"`
-		Redrive   string `json:"redrive"`
+		EventTime       string `json:"eventTime"`
+		AppendTime      string `json:"appendTime"` // it is not published, so any form will do
+		Redrive         string `json:"redrive"`
+		Topic           string `json:"topic"`
+		PartitionChosen bool   `json:"partitionChosen"`
+		// These hide the fields of MessageLine, in which a missing number is 0.
+		Partition *uint32 `json:"partition"`
+		Offset    *uint64 `json:"offset"`
 	}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
@@ -220,21 +241,23 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 	}
 	switch {
 	case !utf8.Valid(line):
-		return nil, errors.New("invalid UTF-8; use keyBase64 and payloadBase64 for binary data")
+		return none, errors.New("invalid UTF-8; use keyBase64 and payloadBase64 for binary data")
 	case err != nil:
-		return nil, fmt.Errorf(`%s; expected one object per line, such as {"key":"k","payload":"text",`+
+		return none, fmt.Errorf(`%s; expected one object per line, such as {"key":"k","payload":"text",`+
 			`"attributes":{"name":"value"}} (--format lines publishes any line as a payload)`,
 			strings.TrimPrefix(err.Error(), "json: "))
 	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0:
-		return nil, errors.New("unexpected text after the JSON object")
+		return none, errors.New("unexpected text after the JSON object")
+	case !jsontext.Value(line).IsValid(): // the decoder has dropped or replaced something
+		return none, errors.New(`a name is repeated, or a \u escape is half of a surrogate pair`)
 	case l.Tombstone && len(cli.BytesOf(l.Payload, nil))+len(l.PayloadBase64) > 0:
-		return nil, errors.New("a tombstone cannot have a payload")
+		return none, errors.New("a tombstone cannot have a payload")
 	case !l.Tombstone && (l.Payload == nil) == (l.PayloadBase64 == nil):
-		return nil, errors.New("exactly one of payload and payloadBase64 is required")
+		return none, errors.New("exactly one of payload and payloadBase64 is required")
 	case l.Key != nil && l.KeyBase64 != nil:
-		return nil, errors.New("key and keyBase64 cannot be combined")
+		return none, errors.New("key and keyBase64 cannot be combined")
 	}
-	m := c.newMessage(cli.BytesOf(l.Payload, l.PayloadBase64))
+	m := c.newMessage(number, cli.BytesOf(l.Payload, l.PayloadBase64))
 	m.Tombstone = l.Tombstone
 	if key := cli.BytesOf(l.Key, l.KeyBase64); len(key) > 0 {
 		m.Key = key
@@ -243,6 +266,13 @@ func (c *pubCmd) parseJSON(line []byte) (*client.Message, error) {
 		m.Attributes = map[string]string{}
 		maps.Copy(m.Attributes, c.Attribute)
 		maps.Copy(m.Attributes, l.Attributes)
+	}
+	if err := c.checkTopic(l.Topic); err != nil {
+		return none, err
+	}
+	origin := &lineOrigin{Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, PartitionChosen: l.PartitionChosen}
+	if m.partition, err = c.partitionOf(origin, len(m.Key) > 0); err != nil {
+		return none, err
 	}
 	if l.EventTime != "" {
 		m.EventTime, err = parseEventTime(l.EventTime)

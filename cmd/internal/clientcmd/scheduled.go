@@ -22,10 +22,10 @@ const (
 	scheduleBatchBytes    = 256 << 10
 )
 
-// dueTime returns a message without content that has the time and partition of pub's flags.
+// dueTime returns a message without content that has the time of pub's flags.
 func (c *pubCmd) dueTime(std *cli.Stdio) (client.ScheduledMessage, error) {
 	began := time.Now() // before parsing, so that --at now is not in the past
-	m := client.ScheduledMessage{Partition: c.Partition}
+	m := client.ScheduledMessage{}
 	if c.Compression != "none" {
 		return m, errors.New("--compression does not apply to scheduled messages")
 	}
@@ -68,9 +68,19 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 	defer stop()
 	messages, readErr := c.readAhead(reading, p.std)
 	var ids []string
-	for batch := nextBatch(ctx, messages, due); len(batch) > 0; batch = nextBatch(ctx, messages, due) {
+	var lines lineLedger
+	for read := nextBatch(ctx, messages); len(read) > 0; read = nextBatch(ctx, messages) {
+		var batch []client.ScheduledMessage
+		for _, m := range read {
+			lines.begin(m.line)
+			due.Message, due.Partition = m.Message, m.partition
+			batch = append(batch, due)
+		}
 		ids, err = cl.Schedule(context.WithoutCancel(ctx), c.Topic, batch...)
 		count.Add(uint64(len(ids)))
+		for _, m := range read[:len(ids)] {
+			lines.stored(m.line)
+		}
 		for i := 0; i < len(ids) && p.json && err == nil; i++ {
 			err = p.value(map[string]string{"id": ids[i]}, "")
 		}
@@ -83,7 +93,7 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s scheduled, then: %w", cli.Count(count.Load(), "message"), err)
+		return fmt.Errorf("%s scheduled, then: %w%s", cli.Count(count.Load(), "message"), err, lines.advice())
 	case p.json:
 		return nil
 	case count.Load() == 1:
@@ -93,11 +103,11 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 }
 
 // readAhead reads the input in the background. The error follows once the messages are closed.
-func (c *pubCmd) readAhead(ctx context.Context, std *cli.Stdio) (<-chan *client.Message, <-chan error) {
-	messages, result := make(chan *client.Message, scheduleBatchMessages), make(chan error, 1)
+func (c *pubCmd) readAhead(ctx context.Context, std *cli.Stdio) (<-chan inputMessage, <-chan error) {
+	messages, result := make(chan inputMessage, scheduleBatchMessages), make(chan error, 1)
 	go func() {
 		defer close(messages)
-		result <- c.readInput(std.In, func(m *client.Message) error {
+		result <- c.readInput(std.In, func(m inputMessage) error {
 			select {
 			case messages <- m:
 				return nil
@@ -110,20 +120,20 @@ func (c *pubCmd) readAhead(ctx context.Context, std *cli.Stdio) (<-chan *client.
 }
 
 // nextBatch waits for one message and adds those that are ready. It is empty at the end of the input.
-func nextBatch(ctx context.Context, messages <-chan *client.Message, due client.ScheduledMessage,
-) (batch []client.ScheduledMessage) {
+func nextBatch(ctx context.Context, messages <-chan inputMessage) (batch []inputMessage) {
 	for bytes := 0; len(batch) == 0 || len(messages) > 0 && len(batch) < scheduleBatchMessages &&
 		bytes < scheduleBatchBytes; {
+		var m inputMessage
 		select {
-		case due.Message = <-messages:
+		case m = <-messages:
 		case <-ctx.Done():
 			return batch
 		}
-		if due.Message == nil {
+		if m.Message == nil {
 			break
 		}
-		batch, bytes = append(batch, due), bytes+len(due.Message.Key)+len(due.Message.Payload)
-		for name, value := range due.Message.Attributes {
+		batch, bytes = append(batch, m), bytes+len(m.Key)+len(m.Payload)
+		for name, value := range m.Attributes {
 			bytes += len(name) + len(value)
 		}
 	}

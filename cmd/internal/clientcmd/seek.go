@@ -69,18 +69,62 @@ func (c *subscriptionSeekCmd) seek(
 	if err != nil {
 		return nil, err
 	}
-	var resp *tapedeckv1.SeekResponse
-	summary := "skipped %s and replayed %d%s"
+	topic := cmp.Or(before.GetDeletedTopic(), before.GetTopic())
 	if c.DryRun {
-		summary = "dry run: the seek would skip %s and replay %d%s"
-		resp, err = previewSeek(ctx, cl, cmp.Or(before.GetDeletedTopic(), before.GetTopic()), req)
-	} else {
-		resp, err = cl.Seek(ctx, req)
+		resp, err := previewSeek(ctx, cl, topic, req)
+		if err == nil {
+			noteSeek(std, "dry run: the seek would skip %s and replay %d%s", before.GetPartitions(), resp.GetCursors())
+		}
+		return resp, err
 	}
+	if maySkip := req.GetEarliest() == nil; maySkip && !c.Yes {
+		target, err := previewSeek(ctx, cl, topic, req)
+		if err != nil {
+			return nil, err
+		}
+		if err := c.guardUnread(ctx, std, req, before.GetPartitions(), target.GetCursors()); err != nil {
+			return nil, err
+		}
+	}
+	resp, err := cl.Seek(ctx, req)
 	if err == nil {
-		noteSeek(std, summary, before.GetPartitions(), resp.GetCursors())
+		noteSeek(std, "skipped %s and replayed %d%s", before.GetPartitions(), resp.GetCursors())
 	}
 	return resp, err
+}
+
+// guardUnread changes a request so that it skips only messages that the user has agreed to skip. target is its preview.
+func (c *subscriptionSeekCmd) guardUnread(ctx context.Context, std *cli.Stdio, req *tapedeckv1.SeekRequest,
+	before []*tapedeckv1.SubscriptionPartition, target []*tapedeckv1.SeekCursor) error {
+	var unread uint64
+	previewed := &tapedeckv1.SeekOffsets{}
+	for _, x := range target {
+		var p *tapedeckv1.SubscriptionPartition // nil if the partition was added meanwhile
+		if int(x.GetPartition()) < len(before) {
+			p = before[x.GetPartition()]
+		}
+		from, to := max(p.GetCursor(), p.GetLogStart()), max(x.GetCursor(), p.GetLogStart())
+		unread += countMessages(p.GetGaps(), from, to)
+		if c.onlyBack {
+			to = min(to, from)
+		}
+		previewed.Offsets = append(previewed.Offsets, &tapedeckv1.SeekOffset{Partition: x.GetPartition(), Offset: to})
+	}
+	// These targets would also skip the messages that have arrived since the preview.
+	followsEnd := req.GetLatest() != nil || req.GetTime() != nil || req.GetEventTime() != nil
+	if followsEnd || (c.onlyBack && unread > 0) {
+		req.Partitions = nil
+		req.Target = &tapedeckv1.SeekRequest_Offsets{Offsets: previewed}
+	}
+	switch {
+	case unread == 0:
+		return nil
+	case c.onlyBack:
+		std.Notef("also reading %s before the target; tapedeck subscription seek can skip messages",
+			cli.Count(unread, "unread message"))
+		return nil
+	}
+	return confirmSkip(ctx, std, unread, c.Ref)
 }
 
 // noteSeek prints each cursor's move, and then the number of retained messages that they pass.
@@ -244,7 +288,12 @@ func snapshotOffsets(ctx context.Context, cl *client.Client, ref, name string) (
 	}
 	i := slices.IndexFunc(all, func(s *tapedeckv1.Snapshot) bool { return s.GetName() == name })
 	if i < 0 {
-		return nil, fmt.Errorf("subscription %q has no snapshot %q", ref, name)
+		var names []string
+		for _, s := range all {
+			names = append(names, s.GetName())
+		}
+		return nil, fmt.Errorf("subscription %q has no snapshot %q; it has %s", ref, name,
+			cmp.Or(strings.Join(names, ", "), "none"))
 	}
 	offsets := map[uint32]uint64{}
 	for _, x := range all[i].GetCursors() {

@@ -22,7 +22,7 @@ type subCmd struct {
 	formatFlag
 	Ref    string        `arg:"" name:"topic/name" help:"Subscription to read, as TOPIC/NAME."`
 	Follow bool          `short:"f" help:"Keep waiting for new messages until interrupted."`
-	Seek   string        `help:"Seek before reading: ${seek_help}" placeholder:"TARGET"`
+	Seek   string        `help:"Replay from here, without skipping unread messages: ${seek_help}" placeholder:"TARGET"`
 	Max    int           `help:"${sub_max_help}"`
 	Create bool          `help:"Create the subscription at the earliest message if it does not exist."`
 	Member string        `help:"Member ID; only one process can use it at a time (default: random)."`
@@ -44,6 +44,11 @@ func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
 				return err
 			}
 		}
+		isNew := false
+		if c.Create && c.Seek != "" { // a repeated creation succeeds too, so its result does not tell
+			_, err := cl.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: c.Ref})
+			isNew = isNotFound(err)
+		}
 		if c.Create {
 			req, err := createRequest(std, c.Ref, "earliest")
 			if err != nil {
@@ -61,14 +66,22 @@ func (c *subCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			}
 		}
 		if c.Seek != "" {
-			to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek, EventTime: c.EventTime}
+			// For a new subscription, the target is only where it starts.
+			to := subscriptionSeekCmd{Ref: c.Ref, Target: c.Seek, EventTime: c.EventTime, onlyBack: true, Yes: isNew}
 			if _, err := to.seek(ctx, cl, std); err != nil {
 				return err
 			}
 		}
 		write, stop := c.messageWriter(std)
 		defer stop()
-		return c.each(ctx, cl, std, write)
+		pipe := openOutputPipe(std.Out)
+		return c.each(ctx, cl, std, func(m *client.Message) error {
+			if err := write(m); err != nil || pipe == nil {
+				return err
+			}
+			// With one message in the pipe at a time, a program that stops after some lines has taken no others.
+			return pipe.awaitRead(ctx)
+		})
 	})
 }
 

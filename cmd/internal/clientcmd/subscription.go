@@ -385,6 +385,9 @@ type subscriptionSeekCmd struct {
 	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
 	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
 	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`
+	Yes        bool     `help:"Skip unread messages without asking." env:"-"`
+
+	onlyBack bool // a cursor that precedes the target stays
 }
 
 // run moves the cursors.

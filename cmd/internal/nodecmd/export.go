@@ -14,6 +14,7 @@ import (
 	"github.com/tapedeck/tapedeck/cmd/internal/datadir"
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/disk/journal"
 	"github.com/tapedeck/tapedeck/disk/osdisk"
@@ -33,6 +34,21 @@ type ExportCmd struct {
 type exportLine struct {
 	Topic string `json:"topic"`
 	cli.MessageLine
+	PartitionChosen bool `json:"partitionChosen,omitempty"` // pub then keeps the partition
+}
+
+// isPartitionChosen reports whether the publisher of a message in partition p has overridden the hash of its key, as
+// Kafka's producers do.
+func isPartitionChosen(v batch.View, key []byte, t *model.Topic, p model.Partition) bool {
+	if len(key) == 0 || v.MapVersion() != 0 {
+		return false
+	}
+	if isCopy := v.Producer() >= deadletter.FirstCopyProducer; !isCopy {
+		return true
+	}
+	// A scheduled or redriven message does not record how it was placed.
+	hasGrown := t.MapVersion > 1
+	return !hasGrown && batch.PartitionFor(key, uint32(len(t.Partitions))) != p
 }
 
 // exporter writes messages to stdout and a report to stderr.
@@ -184,12 +200,18 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 	}
 	next, exported := max(p.LogStart, p.ReadStart), 0
 	write := func(v batch.View, from model.Offset) (bool, error) {
+		if t.Cleanup.Compacts() && deadletter.IsPrivate(v.Producer(), v.Sequence()) {
+			e.std.Notef("%s: offsets %d to %d are left out: they were redriven for one subscription, "+
+				"and would replace newer values", name, v.Base(), v.Next()-1)
+			return true, ctx.Err()
+		}
 		var writeErr error
 		first, end := v.Span(from, v.Next())
 		err := v.Scan(live.NewSlicer().Unpack, first, end, func(i int, stored *batch.Message) bool {
 			m := clientMessage(stored)
 			m.Partition, m.Offset, m.AppendTime = number, uint64(v.Base())+uint64(i), time.Unix(0, int64(v.AppendTime()))
-			writeErr = cli.WriteJSON(e.out, exportLine{t.Name, cli.LineOf(m)})
+			writeErr = cli.WriteJSON(e.out, exportLine{Topic: t.Name, MessageLine: cli.LineOf(m),
+				PartitionChosen: isPartitionChosen(v, stored.Key, t, model.Partition(number))})
 			if writeErr != nil {
 				return false
 			}

@@ -19,16 +19,25 @@ func syncData(f *os.File) error {
 
 // writeAt writes, and makes durable in the same call what it writes if sync says so.
 func writeAt(f *os.File, p []byte, at int64, sync bool) error {
+	return writeWith(pwritev2, f, p, at, sync)
+}
+
+func pwritev2(fd int, p []byte, at int64, flags int) (int, error) {
+	return unix.Pwritev2(fd, [][]byte{p}, at, flags)
+}
+
+func writeWith(write func(int, []byte, int64, int) (int, error), f *os.File, p []byte, at int64, sync bool) error {
 	flags := 0
 	if sync {
 		flags = unix.RWF_DSYNC
 	}
 	for len(p) > 0 {
-		n, err := unix.Pwritev2(int(f.Fd()), [][]byte{p}, at, flags)
+		n, err := write(int(f.Fd()), p, at, flags)
 		if err == unix.EINTR {
 			continue
 		}
-		if err == unix.ENOSYS { // Linux before 4.6, or an emulator such as qemu-user 7.2
+		// Linux before 4.6 and qemu-user 7.2 lack the call, and gVisor lacks the flag. Nothing was written.
+		if err == unix.ENOSYS || err == unix.EOPNOTSUPP {
 			return writeThenSync(f, p, at, sync)
 		}
 		if err != nil {

@@ -45,6 +45,7 @@ func TestPlainRoutesBindQueryParameters(t *testing.T) {
 	}{
 		{"GET /v1/subscriptions?topic=a", 404, "Topic:a"},
 		{"GET /v1/subscriptions?topic=a&_=1700000000", 404, "Topic:a"},
+		{`POST /v1/subscriptions/a/b/seek?partitoins=1 {"latest":{}}`, 400, "unknown parameter"},
 		{"DELETE /v1/topics/a?force=true", 404, "Force:true"},
 		{"DELETE /v1/topics/a?force=false&topic=a", 404, "Force:false"},
 		{"POST /v1/subscriptions/a/b/pull?max_messages=7 {}", 404, "MaxMessages:7"},

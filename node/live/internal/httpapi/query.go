@@ -40,8 +40,8 @@ func withTimeout(r *http.Request) (context.Context, context.CancelFunc, *model.E
 }
 
 // bindQuery sets fields of req from a URL query. A parameter has the proto or JSON name of
-// its field and must agree with the path and the body. Parameters that name no field are
-// ignored, because browsers and proxies add their own.
+// its field and must agree with the path and the body. One that names no field is an error, because a
+// misspelled dry_run or partitions would widen the request. A leading _ marks those of browsers and proxies.
 func bindQuery(req protoreflect.Message, rawQuery string) *model.Error {
 	if rawQuery == "" {
 		return nil
@@ -57,8 +57,12 @@ func bindQuery(req protoreflect.Message, rawQuery string) *model.Error {
 		if field == nil {
 			field = fields.ByTextName(first)
 		}
-		if field == nil {
+		if field == nil && strings.HasPrefix(name, "_") {
 			continue
+		}
+		if field == nil {
+			return model.Invalid("query", "has the unknown parameter %.80q; %s has the fields %v", name,
+				req.Descriptor().Name(), fieldNames(req.Descriptor()))
 		}
 		if nested {
 			return model.Invalid(first, "nested fields cannot be query parameters; send them in the body")

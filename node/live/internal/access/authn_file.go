@@ -1,9 +1,11 @@
 package access
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -27,19 +29,20 @@ type tokenFile struct {
 	tokens atomic.Pointer[[]string]
 }
 
-// Secrets returns the tokens of the last successful Load, so that logs can omit them.
+// Secrets returns the tokens of the last reading, so that logs can omit them.
 func (f *tokenFile) Secrets() []string { return *f.tokens.Load() }
 
-// Contains reports whether the file had the token at the last successful Load.
+// Contains reports whether the file had the token at the last reading.
 func (f *tokenFile) Contains(h auth.Hash) bool {
 	hashes := f.hashes.Load()
 	return hashes != nil && slices.Contains(*hashes, h)
 }
 
-// Load reads the file and reports whether its tokens changed. After an error the earlier tokens stay valid.
+// Load reads the file and reports whether its tokens changed. A token that has left the file stops being valid, even
+// if the rest has a mistake. Only a file that exists and cannot be read keeps its earlier tokens.
 func (f *tokenFile) Load() (changed bool, err error) {
 	text, err := readFile(f.Path, maxFileBytes)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	const advice = "create one with: openssl rand -hex 32"
@@ -49,18 +52,18 @@ func (f *tokenFile) Load() (changed bool, err error) {
 		switch token := strings.TrimSpace(line); {
 		case token == "" || token[0] == '#':
 		case len(token) < minTokenBytes || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }):
-			return false, fmt.Errorf("%s:%d: a token needs at least %d ASCII characters without spaces; %s",
-				f.Path, i+1, minTokenBytes, advice)
+			err = cmp.Or(err, fmt.Errorf("%s:%d: a token needs at least %d ASCII characters without spaces; %s",
+				f.Path, i+1, minTokenBytes, advice))
 		default:
 			hashes, tokens = append(hashes, auth.HashOf(token)), append(tokens, token)
 		}
 	}
-	if len(hashes) == 0 {
-		return false, fmt.Errorf("%s contains no token; %s", f.Path, advice)
+	if len(hashes) == 0 && err == nil {
+		err = fmt.Errorf("%s contains no token; %s", f.Path, advice)
 	}
 	f.tokens.Store(&tokens)
 	old := f.hashes.Swap(&hashes)
-	return old == nil || !slices.Equal(*old, hashes), nil
+	return old == nil || !slices.Equal(*old, hashes), err
 }
 
 func readFile(path string, maxBytes int) ([]byte, error) {

@@ -88,7 +88,7 @@ func (g *Guard) maintainAuth() {
 		for _, f := range a.files {
 			changed, err := f.Load()
 			if err != nil && !f.failing {
-				g.log.Warn("cannot reload a token file; its earlier tokens stay valid", "error", err)
+				g.log.Warn("cannot reload a token file in full", "error", err)
 			}
 			if f.failing = err != nil; changed {
 				a.audit.Write(auditRecord{Event: auditChange, Action: "ReloadTokenFile", Detail: f.Path})

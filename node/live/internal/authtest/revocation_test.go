@@ -93,7 +93,7 @@ func TestTokenFilesRotateWithoutRestart(t *testing.T) {
 		return codeOf(old(methods()["ListTopics"], "{}")) == connect.CodeUnauthenticated
 	})
 	eventually(t, "the client has the new token", func() bool { return errorOf(cl.WhoAmI(t.Context())) == nil })
-	check(t, os.Remove(c.config.AdminTokenFile), success)
+	check(t, os.WriteFile(c.config.AdminTokenFile, []byte("too short\n"+next), 0o600), success)
 	eventually(t, "the node warns", func() bool { return strings.Contains(c.log.String(), "cannot reload a token file") })
 	check(t, errorOf(cl.WhoAmI(t.Context())), success)
 }

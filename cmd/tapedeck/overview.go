@@ -25,7 +25,9 @@ var commandExamples = map[string][]string{
 	"dev": {"tapedeck dev --kafka --pubsub --data ./data"},
 	"serve": {
 		`tapedeck serve --id n1 --data /var/lib/tapedeck --listen 10.0.0.1:7070 \`,
-		"  --peers n1=10.0.0.1:7070,n2=10.0.0.2:7070,n3=10.0.0.3:7070",
+		`  --peers n1=10.0.0.1:7070,n2=10.0.0.2:7070,n3=10.0.0.3:7070 \`,
+		`  --tls-ca ca.crt --tls-cert node-n1.crt --tls-key node-n1.key \`,
+		"  --admin-token-file admin.token",
 	},
 	"pub": {
 		"echo ada:lamp | tapedeck pub orders --key-separator :",

@@ -7,7 +7,7 @@ serve:
   peers:
     n1: 127.0.0.1:7070
 
-  # Set these before you listen on another address.
+  # The node needs these to listen on another address.
   # tls-ca: /etc/tapedeck/ca.crt
   # tls-cert: /etc/tapedeck/node-n1.crt
   # tls-key: /etc/tapedeck/node-n1.key

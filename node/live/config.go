@@ -50,10 +50,10 @@ type Config struct {
 	// AllowedOrigins are web origins whose pages may call: "https://host:port",
 	// "localhost" for any port and scheme of this machine, "*" for any.
 	AllowedOrigins []string
-	// GuardBrowsers refuses requests from web pages of other origins, including by DNS rebinding.
-	// Pages can then address the node only by IP address, as localhost or as one of AllowedHosts.
-	GuardBrowsers bool
-	AllowedHosts  []string
+	// AllowedHosts are further host names by which browsers may address the node, or "*" for all. Without Auth, the node
+	// refuses requests from web pages of other origins, including by DNS rebinding. Pages can always address it by
+	// IP address, as localhost, over TLS, and by the hosts in Peers and Advertise.
+	AllowedHosts []string
 	// TLS secures all connections of clients and peers; nil means plaintext.
 	TLS *tlsnet.Config
 	// Log takes what the node has to say; nil: slog.Default.
@@ -146,6 +146,18 @@ func (cfg Config) resources() admission.Resources {
 		r.StoreFiles = max(cfg.ObjectStoreDescriptors(), 1)
 	}
 	return r
+}
+
+// allowedHosts returns AllowedHosts, and the names that the operator has given to the nodes.
+func (cfg Config) allowedHosts() []string {
+	if cfg.TLS != nil && !cfg.TLS.AllowPlaintext {
+		return []string{"*"} // no certificate of the node has a rebound name
+	}
+	hosts := append([]string{cfg.Advertise}, cfg.AllowedHosts...)
+	for _, p := range cfg.Peers {
+		hosts = append(hosts, p.Address)
+	}
+	return hosts
 }
 
 // validateAddresses checks the node's name and the addresses of its cluster.

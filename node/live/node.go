@@ -172,7 +172,7 @@ func (n *Node) start(h engine.Host) {
 	n.guard.OnPublishThrottle = d.RecordPublishThrottle
 	n.server = httpapi.New(httpapi.Config{
 		Listener: cfg.Listener, Credentials: n.credentials, Adapter: cfg.adapter(d),
-		AllowedOrigins: cfg.AllowedOrigins, GuardBrowsers: cfg.GuardBrowsers, AllowedHosts: cfg.AllowedHosts,
+		AllowedOrigins: cfg.AllowedOrigins, GuardBrowsers: cfg.Auth == nil, AllowedHosts: cfg.allowedHosts(),
 	}, d)
 
 	e.Run(n.directory.Net)

@@ -11,6 +11,10 @@ var helpTexts = map[string]string{
 	"apply_file_help": "YAML file, directory of such files, or - for standard input. Can be repeated.",
 	"prune_help": "Also delete what no file declares, within a prefix such as 'team-a.*', or '*' for everything. " +
 		"Can be repeated.",
+	"apply_name_help": "Name by which the cluster remembers the rules and pushes of these files " +
+		"(default: each file's absolute path).",
+	"allowed_host_help": "Without authentication, further host names by which browsers and GET requests may " +
+		"address the node, or * for all.",
 	"prune_except_help": "Do not prune the topics, subscriptions and rules that match, such as '*/team-b.*'. " +
 		"Can be repeated.",
 	"bootstrap_help": "Create the cluster without waiting for all peers. Use only on the cluster's first " +

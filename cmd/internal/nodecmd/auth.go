@@ -2,8 +2,6 @@ package nodecmd
 
 import (
 	"errors"
-	"log/slog"
-	"net"
 	"time"
 
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
@@ -38,18 +36,10 @@ func (f serverAuthFlags) authConfig() *live.AuthConfig {
 }
 
 func (c *ServeCmd) validateAuth() error {
-	host, _, _ := net.SplitHostPort(c.Pprof)
-	if c.authConfig() != nil && c.Pprof != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+	if c.authConfig() != nil && isBeyondLoopback(c.Pprof) {
 		return errors.New("--pprof has no authentication, so with --admin-token-file it must be a loopback address")
 	}
 	return errors.Join(cli.CheckTokenPath("--admin-token-file", c.AdminTokenFile),
 		cli.CheckTokenPath("--monitor-token-file", c.MonitorTokenFile),
 		cli.CheckTokenPath("--oidc-jwks-token-file", c.OIDCJWKSTokenFile))
-}
-
-func (c *ServeCmd) warnOfOpenAccess(log *slog.Logger, listen net.Addr) {
-	if at, ok := listen.(*net.TCPAddr); ok && !at.IP.IsLoopback() && c.authConfig() == nil {
-		log.Warn("listening beyond loopback without authentication: any client can read or delete any topic; "+
-			"set --admin-token-file", "listen", listen)
-	}
 }

@@ -96,7 +96,7 @@ func StartCluster(addresses []string, data ClusterData, origins []string, log *s
 		}
 		n, err := data.storage.startNode(live.Config{
 			ID: peers[i].ID, Peers: peers, Listener: l, AllowedOrigins: origins, Log: log,
-			GuardBrowsers: true, AllowedHosts: hosts, Adapter: data.pubsub.adapter(), Kafka: kafka,
+			AllowedHosts: hosts, Adapter: data.pubsub.adapter(), Kafka: kafka,
 			AllowSingleReplica: true,
 			Push:               live.PushConfig{Allow: data.pushAllow},
 			Memory:             data.memory / int64(len(peers)), OpenFiles: osdisk.DescriptorLimit() / len(peers),

@@ -25,7 +25,7 @@ type DevCmd struct {
 	Data      string `help:"${dev_data_help}" placeholder:"DIR"`
 	Listen    string `help:"Address of the first node; the others use the next ports." default:"127.0.0.1:7070"`
 
-	AllowedHost []string `help:"Host names by which browsers may address the nodes, or * for all." placeholder:"HOST"`
+	DisableAuth bool     `help:"Listen beyond loopback, although every client then has full access."`
 	PushAllow   []string `help:"${push_allow_help}" default:"loopback" placeholder:"DEST"`
 	Apply       []string `help:"Start with the resources in this YAML file or directory." placeholder:"PATH" sep:"none"`
 
@@ -38,7 +38,7 @@ const maxDevNodes = 9
 
 // Validate is called by the flag parser.
 func (c *DevCmd) Validate() error {
-	return errors.Join(c.validatePubsub(), c.requireKafka(c.Kafka || c.KafkaListen != "", "--kafka"),
+	return errors.Join(c.validatePubsub(), c.requireKafka(c.Kafka || c.KafkaListen != "", "--kafka"), c.validateAccess(),
 		live.PushConfig{Allow: c.PushAllow}.Validate())
 }
 

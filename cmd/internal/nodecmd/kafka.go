@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"strconv"
 
@@ -53,7 +52,7 @@ func (c *ServeCmd) validateKafka() error {
 	return c.requireKafka(c.KafkaListen != "", "--kafka-listen")
 }
 
-func (c *ServeCmd) listenKafka(log *slog.Logger) (live.KafkaConfig, error) {
+func (c *ServeCmd) listenKafka() (live.KafkaConfig, error) {
 	if c.KafkaListen == "" {
 		return live.KafkaConfig{}, nil
 	}
@@ -62,7 +61,6 @@ func (c *ServeCmd) listenKafka(log *slog.Logger) (live.KafkaConfig, error) {
 	cfg, err := c.listen(c.KafkaListen, host)
 	if err == nil {
 		cfg.Advertise = cmp.Or(c.KafkaAdvertise, cfg.Advertise)
-		c.warnOfOpenAccess(log, cfg.Listener.Addr())
 	}
 	return cfg, err
 }

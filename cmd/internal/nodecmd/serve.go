@@ -26,6 +26,7 @@ import (
 // nodeFlags are common to the commands that run nodes.
 type nodeFlags struct {
 	AllowedOrigin []string      `help:"${origin_help}" placeholder:"URL"`
+	AllowedHost   []string      `help:"${allowed_host_help}" placeholder:"HOST"`
 	LogLevel      string        `help:"${log_level_help}" enum:"debug,info,warn,error" default:"${log_level}"`
 	LogFormat     string        `help:"Log format: text or json." enum:"text,json" default:"text"`
 	DrainTimeout  time.Duration `help:"Time allowed for in-flight requests to finish at shutdown." default:"10s"`
@@ -69,7 +70,7 @@ type ServeCmd struct {
 	joinFlags
 	serverTLSFlags
 	serverAuthFlags
-	DisableAuth bool `help:"Run without authentication even if the data directory or the peers require it."`
+	DisableAuth bool `help:"Run without authentication, even beyond loopback or where it was on before."`
 	placementFlags
 	PushAllow []string `help:"${push_allow_help} Without it, push is off." placeholder:"DEST"`
 
@@ -94,7 +95,7 @@ func (c *ServeCmd) Validate() error {
 	if err := connectnet.ValidateAdvertise(c.Advertise); c.Advertise != "" && err != nil {
 		return fmt.Errorf("--advertise: %w", err)
 	}
-	return errors.Join(c.validateTLS(), c.validateAuth(), c.validatePubsub(), c.validateKafka(),
+	return errors.Join(c.validateTLS(), c.validateAuth(), c.validateAccess(), c.validatePubsub(), c.validateKafka(),
 		live.PushConfig{Allow: c.PushAllow}.Validate())
 }
 
@@ -146,17 +147,17 @@ func (c *ServeCmd) Run(ctx context.Context, std *cli.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
-	kafka, err := c.listenKafka(log)
+	kafka, err := c.listenKafka()
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	c.warnOfOpenAccess(log, l.Addr())
 	c.warnOfPlaintext(log, l.Addr())
 	n, err := c.startNode(live.Config{
 		ID: model.NodeID(c.ID), Peers: c.peers(), Bootstrap: c.Bootstrap, Listener: l, TLS: c.tlsConfig(),
 		AllowedOrigins: c.AllowedOrigin, Log: log, Memory: memory, Advertise: c.Advertise, Auth: c.authConfig(),
 		Placement: c.placement(), DisableAuth: c.DisableAuth, Adapter: c.adapter(),
-		Join: c.Join, JoinClusterID: c.JoinClusterID, AwaitCluster: !c.Bootstrap,
+		AllowedHosts: append(c.AllowedHost, c.Listen),
+		Join:         c.Join, JoinClusterID: c.JoinClusterID, AwaitCluster: !c.Bootstrap,
 		Push: live.PushConfig{Allow: c.PushAllow}, Kafka: kafka,
 		Limits: core.Limits{
 			FreeLow: uint64(c.DiskLow), FreeHigh: uint64(c.DiskHigh),

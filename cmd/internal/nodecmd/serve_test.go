@@ -27,18 +27,6 @@ func TestAuthenticationRestrictsPprofToLoopback(t *testing.T) {
 	}
 }
 
-func TestServeWarnsOfOpenAccess(t *testing.T) {
-	warns := func(file string, ip net.IP) bool {
-		var out strings.Builder
-		c := ServeCmd{serverAuthFlags: serverAuthFlags{AdminTokenFile: file}}
-		c.warnOfOpenAccess(slog.New(slog.NewTextHandler(&out, nil)), &net.TCPAddr{IP: ip})
-		return strings.Contains(out.String(), "without authentication")
-	}
-	if !warns("", net.IPv4zero) || warns("file", net.IPv4zero) || warns("", net.IPv6loopback) {
-		t.Error("want a warning only beyond loopback without authentication")
-	}
-}
-
 func TestPlaintextWarning(t *testing.T) {
 	for _, c := range []struct {
 		flags serverTLSFlags

@@ -48,7 +48,7 @@ type Config struct {
 	Listener       net.Listener
 	Credentials    *tlsnet.Credentials
 	AllowedOrigins []string
-	GuardBrowsers  bool
+	GuardBrowsers  bool // set on a node without authentication
 	AllowedHosts   []string
 	Adapter        Adapter // zero: none
 }

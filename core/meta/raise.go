@@ -22,6 +22,6 @@ func (m *Machine) raiseToFloor(h group.Host) bool {
 
 // setClusterVersion never lowers the version.
 func (s *state) setClusterVersion(v compat.Version) {
-	s.addGroupExpiries(v)
+	s.convertGroupExpiries(v)
 	s.clusterVersion = max(s.clusterVersion, v)
 }

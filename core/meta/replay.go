@@ -11,8 +11,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file has the rules that replay the logs of cluster versions 1 to 6. Apply follows the version in its own
-// state, and a new command is always applied at compat.Floor or above, where every predicate is true.
+// This file has the rules that replay the logs of cluster versions 1 to 7. Apply follows the version in its own
+// state, and a new command is always applied at compat.Floor or above.
 
 // colocatesHiddenTopics: a hidden topic is placed with its owner.
 func (s *state) colocatesHiddenTopics() bool { return s.clusterVersion >= compat.V4 }
@@ -32,21 +32,51 @@ func (s *state) removesExpiredTokens() bool { return s.clusterVersion >= compat.
 // recordsUseOfNames: producer names are forgotten by their last use, instead of by forgetProducers.
 func (s *state) recordsUseOfNames() bool { return s.clusterVersion >= compat.V7 }
 
-// expiresGroupSubscriptions: a subscription that a share group has created expires when it is unused.
-func (s *state) expiresGroupSubscriptions() bool { return s.clusterVersion >= compat.V7 }
+// recordsRuleSources: the policy says where each rule comes from.
+func (s *state) recordsRuleSources() bool { return s.clusterVersion >= compat.V8 }
 
-// addGroupExpiries precedes an upgrade, for the subscriptions from before cluster version 7. Their time starts now.
-func (s *state) addGroupExpiries(next compat.Version) {
-	if s.clusterVersion >= compat.V7 || next < compat.V7 {
-		return
+// expiresGroupSubscriptions: a subscription that a share group has created expires when it is unused.
+func (s *state) expiresGroupSubscriptions() bool { return s.clusterVersion == compat.V7 }
+
+// convertGroupExpiry returns the settings of a subscription that passes from one cluster version to another.
+// Only version 7 gives an expiry to a subscription that a share group has created.
+func convertGroupExpiry(set model.SubscriptionSettings, from, to compat.Version) model.SubscriptionSettings {
+	switch {
+	case from < compat.V7 && to == compat.V7:
+		return withGroupExpiry(set)
+	case from == compat.V7 && to > compat.V7 && hasGroupExpiry(set):
+		set.ExpireWhenUnusedIn = 0
 	}
+	return set
+}
+
+// convertGroupExpiries precedes an upgrade. Its changes also call off an expiry that is under way.
+func (s *state) convertGroupExpiries(next compat.Version) {
 	for _, old := range s.Subscriptions() {
 		d := *old
-		d.Settings = withGroupExpiry(d.Settings)
+		d.Settings = convertGroupExpiry(d.Settings, s.clusterVersion, next)
 		if d.Settings != old.Settings {
 			s.change(d)
 		}
 	}
+}
+
+func withGroupExpiry(set model.SubscriptionSettings) model.SubscriptionSettings {
+	if set.Automatic == model.On && set.ExpireWhenUnusedIn == 0 {
+		set.ExpireWhenUnusedIn = model.GroupRetention
+	}
+	return set
+}
+
+func hasGroupExpiry(set model.SubscriptionSettings) bool {
+	return set.Automatic == model.On && set.ExpireWhenUnusedIn == model.GroupRetention
+}
+
+// endsGroupExpiry reports whether an update declares a group's subscription, and so takes back withGroupExpiry.
+func (s *state) endsGroupExpiry(old, asked model.SubscriptionSettings) bool {
+	isName := func(name string) bool { return name != "" && name != model.NoName }
+	isDeclared := isName(asked.DeclaredGroup) || isName(asked.PubSubName)
+	return s.clusterVersion <= compat.V7 && isDeclared && hasGroupExpiry(old) && asked.ExpireWhenUnusedIn == 0
 }
 
 // forgetProducers is the rule before cluster version 7. It forgets so many of the names, the oldest first: of those

@@ -76,23 +76,6 @@ func (s *state) checkAutomatic(asked model.SubscriptionSettings) *model.Error {
 	return nil
 }
 
-// withGroupExpiry lets a subscription that a share group has created expire like the group, from cluster version 7.
-// It is an ordinary setting, so any worker's use postpones it, and an operator can see and change it.
-func withGroupExpiry(set model.SubscriptionSettings) model.SubscriptionSettings {
-	if set.Automatic == model.On && set.ExpireWhenUnusedIn == 0 {
-		set.ExpireWhenUnusedIn = model.GroupRetention
-	}
-	return set
-}
-
-// endsGroupExpiry reports whether an update declares a group's subscription, and so takes back withGroupExpiry.
-func endsGroupExpiry(old, asked model.SubscriptionSettings) bool {
-	isName := func(name string) bool { return name != "" && name != model.NoName }
-	isDeclared := isName(asked.DeclaredGroup) || isName(asked.PubSubName)
-	hasGroupExpiry := old.Automatic == model.On && old.ExpireWhenUnusedIn == model.GroupRetention
-	return isDeclared && hasGroupExpiry && asked.ExpireWhenUnusedIn == 0
-}
-
 func groupChanged(name string) *model.Error {
 	return model.Reasoned(model.Unavailable, call.ReasonGroupChanged, retryAfter,
 		"the configuration or a subscription of group %q has changed during the request; try again", name)

@@ -72,7 +72,7 @@ func requireExpiry(t *testing.T, m *Machine, ref string, want time.Duration) {
 	}
 }
 
-func TestAGroupsOwnSubscriptionsExpireFromVersion7(t *testing.T) {
+func TestAGroupsOwnSubscriptionsExpireAtVersion7(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	upgrade := &call.SetClusterVersion{Version: compat.V7}
 	restoreAtV7 := func(source *Machine) *Machine {
@@ -94,6 +94,33 @@ func TestAGroupsOwnSubscriptionsExpireFromVersion7(t *testing.T) {
 	applyAll(t, m, 0, &call.UpdateSubscription{Subscription: "a/g", Settings: never}, upgrade)
 	requireExpiry(t, m, "a/g", 0)
 	requireExpiry(t, restoreAtV7(m), "a/g", 0)
+}
+
+func TestAGroupsOwnSubscriptionsNeverExpireFromVersion8(t *testing.T) {
+	const day = 24 * time.Hour
+	upgrade := &call.SetClusterVersion{Version: compat.V8}
+	create := &call.CreateSubscription{Topic: "dead", Name: "g", Settings: model.ShareSettings{}.Settings("g")}
+	expireIn := func(ref string, d time.Duration) call.Request {
+		return &call.UpdateSubscription{Subscription: ref, Settings: model.SubscriptionSettings{ExpireWhenUnusedIn: d}}
+	}
+	m := machineWithShareGroup(t)
+	applyAll(t, m, 0, &call.SetClusterVersion{Version: compat.V7}, create, expireIn("dead/g", day),
+		expireIn("b/g", 30*day))
+	restored := machineAtV2(t)
+	applyAll(t, restored, 0, upgrade, &call.BeginRestore{Source: 7, Catalog: m.Snapshot()})
+	expiring, _ := m.state.Subscription("a/g")
+	m.state.version++ // as the next entry does
+	applyAll(t, m, 0, upgrade, &call.ExpireSubscription{ID: expiring.ID, Changed: expiring.Changed})
+	for _, upgraded := range []*Machine{m, restored} {
+		requireExpiry(t, upgraded, "a/g", 0)
+		requireExpiry(t, upgraded, "dead/g", day) // the operator has chosen these two
+		requireExpiry(t, upgraded, "b/g", 30*day)
+	}
+
+	m = machineWithShareGroup(t)
+	applyAll(t, m, 0, upgrade, create, create)
+	requireExpiry(t, m, "a/g", 0)
+	requireExpiry(t, m, "dead/g", 0)
 }
 
 func TestADeclaredSubscriptionLosesItsGroupsExpiry(t *testing.T) {

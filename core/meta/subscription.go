@@ -138,7 +138,7 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	if asked.PushContentType == "" && !set.Push.Format.PostsPayload() {
 		set.PushContentType = ""
 	}
-	if endsGroupExpiry(old.Settings, asked) {
+	if s.endsGroupExpiry(old.Settings, asked) {
 		set.ExpireWhenUnusedIn = 0
 	}
 	if err := cmp.Or(err, checkNameRemoval(old, asked), takeFromGroup(set)); err != nil {

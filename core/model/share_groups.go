@@ -17,8 +17,7 @@ const (
 	DefaultShareAttempts    = 5
 )
 
-// GroupRetention is how long the unused state of a Kafka group is kept: the group, an offset, or a subscription that
-// a share group has created.
+// GroupRetention is how long the unused state of a Kafka group is kept: the group, or an offset.
 const GroupRetention = 30 * 24 * time.Hour
 
 // shareBackoff is the shortest backoff. Kafka redelivers at once.

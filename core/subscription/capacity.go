@@ -8,7 +8,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/kafka/consumergroup"
-	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // NoteUsage reports how full a coordinator is, and its subscriptions that expire soon. Only the leader reports.
@@ -30,7 +29,7 @@ func NoteUsage(m *Machine, h group.Host, snapshotBytes int, usage *capacity.Usag
 			usage.Note(capacity.AckedRanges, st.Ref(), int64(len(st.Partitions()[p].Acked())), int64(m.config.MaxAhead))
 		}
 		def, known := h.Catalog().Subscription(st.Ref())
-		if !known || def.ID != st.ID() || expiresByDesign(def) {
+		if !known || def.ID != st.ID() || dlq.IsSnapshot(def) { // a Pub/Sub snapshot's life cannot be extended
 			continue
 		}
 		lifetime := def.Settings.ExpireWhenUnusedIn
@@ -38,10 +37,4 @@ func NoteUsage(m *Machine, h group.Host, snapshotBytes int, usage *capacity.Usag
 			expiring.Add(st.Ref(), left)
 		}
 	}
-}
-
-// expiresByDesign is true for a Pub/Sub snapshot, whose life cannot be extended, and for a subscription that its
-// share group creates again when it needs it.
-func expiresByDesign(def *model.Subscription) bool {
-	return dlq.IsSnapshot(def) || def.Settings.Automatic == model.On
 }

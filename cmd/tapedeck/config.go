@@ -72,7 +72,7 @@ func syntaxError(text string, err error) error {
 }
 
 // isNull also holds for the zero node, which stands for a missing key.
-func isNull(n yaml.Node) bool { return n.ShortTag() == "!!null" }
+func isNull(n yaml.Node) bool { return apply.IsYAMLNull(&n) }
 
 func resolveAlias(n yaml.Node) yaml.Node {
 	if n.Kind == yaml.AliasNode {
@@ -125,6 +125,8 @@ func checkNames(n *kong.Node, values map[string]yaml.Node, where string) error {
 				hint = fmt.Sprintf("; did you mean %q?", near)
 			}
 			return fmt.Errorf("line %d: %q is not a flag or a command section%s", v.Line, where+name, hint)
+		case command == nil && isNull(v):
+			return fmt.Errorf("line %d: %s has no value; omit it for the default", v.Line, where+name)
 		case command != nil && !isNull(v):
 			sub, err := mapping(v)
 			if err == nil {
@@ -205,6 +207,12 @@ func flagValue(flag *kong.Flag, n yaml.Node) (any, error) {
 			entries[name] = value
 		}
 		return entries, nil
+	case flag.Target.Kind() == reflect.Slice && flag.Tag.Sep == -1: // its items can contain commas
+		var list []any
+		for _, item := range items {
+			list = append(list, item)
+		}
+		return list, nil
 	case flag.Target.Kind() == reflect.Slice,
 		flag.Name == "seek" && n.Kind == yaml.SequenceNode: // seek: [0:17, 1:5]
 		return strings.Join(items, ","), nil

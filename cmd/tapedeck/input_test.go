@@ -222,6 +222,10 @@ func TestConfigKeepsTextAsTyped(t *testing.T) {
 		!c.JSON || !slices.Equal(c.Server, []string{"a:1", "b:2"}) {
 		t.Errorf("%+v, %v", c, err)
 	}
+	r, err = parsed(t, "--config", configFile(t, "dev: {apply: [a.yaml, 'b,c.yaml']}"), "dev")
+	if err != nil || !slices.Equal(r.Dev.Apply, []string{"a.yaml", "b,c.yaml"}) {
+		t.Errorf("dev applies %q, %v", r.Dev.Apply, err)
+	}
 	// For bench, --json is a file name and --topic is a flag.
 	r, err = parsed(t, "--config", config, "bench", "publish")
 	if c := r.Bench.Publish; err != nil || c.JSON != "" || c.Topic != "" || c.MessageSize != 1536 || c.BatchBytes != 1000 {
@@ -231,6 +235,13 @@ func TestConfigKeepsTextAsTyped(t *testing.T) {
 		"key: [a, b]": "line 1: expected a single value", "key: a\nkey: b": "already defined",
 		"key: a\n---\nkey: b": "more than one YAML document", "\nkey_separator: a": `did you mean "key-separator"`,
 		"attribute: {a: {b: c}}": "expected a single value", "- a": "expected a mapping", "pub:\n\tkey: a": "tabs",
+		"\nfilter: !has(attributes.a) && true": "line 2: write a value that begins with ! in quotes",
+		"filter: ! has(attributes.a)":          "in quotes",
+		"sub:\n  filter: !has(attributes.a)":   "in quotes",
+		"attribute: {a: !b c}":                 "in quotes",
+		"server: [!a b]":                       "in quotes",
+		"key: #1":                              "key has no value",
+		"null: a":                              "no field name",
 	} {
 		if _, err := parsed(t, "--config", configFile(t, text), "pub", "t"); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

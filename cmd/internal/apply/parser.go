@@ -17,12 +17,11 @@ import (
 // because YAML's own types would turn the name 007 into 7.
 type parser struct {
 	file, text string
-	lines      []string
 	found      *problems
 }
 
 func newParser(file, text string, found *problems) *parser {
-	return &parser{file: file, text: text, lines: strings.Split(text, "\n"), found: found}
+	return &parser{file: file, text: text, found: found}
 }
 
 func (p *parser) failf(line int, format string, args ...any) {
@@ -43,8 +42,6 @@ func (p *parser) syntaxError(err error) {
 		p.failf(m.Line, "%s", m.Text)
 	}
 }
-
-func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
 
 func resolveAlias(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
 
@@ -71,9 +68,6 @@ func (p *parser) entries(n *yaml.Node) (entries []entry) {
 	for i := 0; i < len(n.Content); i += 2 {
 		key := n.Content[i]
 		keyLines[key.Value] = key.Line
-		if isNull(key) { // the library drops it
-			p.failf(key.Line, "a value has no field name")
-		}
 	}
 	for key, value := range values {
 		entries = append(entries, entry{key, cmp.Or(keyLines[key], value.Line), resolveAlias(&value)})
@@ -93,8 +87,6 @@ func (p *parser) items(section string, n *yaml.Node) []*yaml.Node {
 // scalar returns the text of a value.
 func (p *parser) scalar(n *yaml.Node, mayBeList bool) (string, error) {
 	switch {
-	case p.hasTag(n):
-		return "", errors.New("write a value that begins with ! in quotes")
 	case n.Kind == yaml.SequenceNode && mayBeList:
 		items := make([]string, len(n.Content))
 		for i, item := range n.Content {
@@ -108,30 +100,10 @@ func (p *parser) scalar(n *yaml.Node, mayBeList bool) (string, error) {
 		return "", errors.New("expected a single value")
 	case mayBeList && n.Value == "":
 		return "", errors.New("has no value; write [] for none")
-	case isNull(n):
+	case IsYAMLNull(n):
 		return "", errors.New("has no value; omit the field for the default")
 	}
 	return n.Value, nil
-}
-
-// hasTag reports whether YAML has taken the start of a value for a type. The filter "! has(x)" would
-// then become its opposite. The library does not record that tag, so it is looked up in the text.
-func (p *parser) hasTag(n *yaml.Node) bool {
-	if n.Style&yaml.TaggedStyle != 0 {
-		return true
-	}
-	if n.Line > len(p.lines) {
-		return false
-	}
-	column := 0
-	line := p.lines[n.Line-1]
-	for offset := range line {
-		if column++; column == n.Column {
-			afterAnchor := strings.TrimPrefix(line[offset:], "&"+n.Anchor)
-			return strings.HasPrefix(strings.TrimSpace(afterAnchor), "!")
-		}
-	}
-	return false
 }
 
 var leadingName = regexp.MustCompile(`^[\w-]*`)
@@ -147,7 +119,7 @@ func (p *parser) unknown(e entry, what string, known []string) {
 	switch {
 	case slices.Contains(known, name):
 		p.failf(e.line, "%s needs a colon and a space before its value", name)
-	case name == e.key && (near != "" || !isNull(e.value)):
+	case name == e.key && (near != "" || !IsYAMLNull(e.value)):
 		p.failf(e.line, "%q is not a %s; %s", name, what, hint)
 	default:
 		p.failf(e.line, "this line has text that is not a %s; %s", what, hint)

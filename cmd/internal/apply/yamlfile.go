@@ -18,22 +18,74 @@ import (
 // version12 matches the directive, which the library refuses, and the start of its document.
 var version12 = regexp.MustCompile(`(?m)^(%YAML[ \t]+1\.)2(\s(?:\s|#.*\n|%.*\n)*---)`)
 
-// YAMLDocuments returns the root of each document that is not empty. Mistakes explains its error.
+// YAMLDocuments returns the root of each document that is not empty. YAMLMistakes explains its error.
 func YAMLDocuments(text string) (roots []*yaml.Node, _ error) {
 	decoder := yaml.NewDecoder(strings.NewReader(version12.ReplaceAllString(text, "${1}1${2}")))
 	for {
 		var document yaml.Node
 		err := decoder.Decode(&document)
 		if errors.Is(err, io.EOF) {
-			return roots, nil
+			return roots, checkTrees(text, roots)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if root := document.Content[0]; root.ShortTag() != "!!null" {
+		if root := document.Content[0]; !IsYAMLNull(root) {
 			roots = append(roots, root)
 		}
 	}
+}
+
+// IsYAMLNull also holds for the zero node.
+func IsYAMLNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+// checkTrees refuses the text that YAML would drop without an error.
+func checkTrees(text string, roots []*yaml.Node) error {
+	lines := strings.Split(text, "\n")
+	var found yaml.LoadErrors
+	refuse := func(n *yaml.Node, message string) {
+		found.Errors = append(found.Errors, &yaml.LoadError{Mark: yaml.Mark{Line: n.Line}, Message: message})
+	}
+	var visit func(n *yaml.Node)
+	visit = func(n *yaml.Node) {
+		if hasTag(lines, n) {
+			refuse(n, "write a value that begins with ! in quotes")
+		}
+		for i, child := range n.Content {
+			if isKey := n.Kind == yaml.MappingNode && i%2 == 0; isKey && IsYAMLNull(child) {
+				refuse(child, "a value has no field name")
+			}
+			visit(child)
+		}
+	}
+	for _, root := range roots {
+		visit(root)
+	}
+	if len(found.Errors) == 0 {
+		return nil
+	}
+	return &found
+}
+
+// hasTag reports whether YAML has taken the start of a value for a type. The filter "! has(x)" would
+// then become its opposite. The library does not record that tag, so it is looked up in the text.
+func hasTag(lines []string, n *yaml.Node) bool {
+	if n.Style&yaml.TaggedStyle != 0 {
+		return true
+	}
+	if n.Kind != yaml.ScalarNode || n.Line > len(lines) || !strings.Contains(lines[n.Line-1], "!") {
+		return false
+	}
+	column := 0
+	line := lines[n.Line-1]
+	for offset := range line {
+		column++
+		if column == n.Column {
+			afterAnchor := strings.TrimPrefix(line[offset:], "&"+n.Anchor)
+			return strings.HasPrefix(strings.TrimSpace(afterAnchor), "!")
+		}
+	}
+	return false
 }
 
 // IsYAMLExtension reports whether a top-level key only holds anchors, as in Compose files.

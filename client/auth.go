@@ -69,6 +69,33 @@ func (c *Client) ListRules(ctx context.Context, principal string) ([]*tapedeckv1
 	return res.GetRules(), err
 }
 
+// DeclareRule grants a rule, and records a source that declares it, as tapedeck apply does for its files.
+// It needs cluster version 8.
+func (c *Client) DeclareRule(ctx context.Context, rule *tapedeckv1.Rule, source string) error {
+	_, err := do(ctx, c, session.Route{},
+		func(ctx context.Context, n *node) (*tapedeckv1.GrantPermissionResponse, error) {
+			return n.auth.GrantPermission(ctx, &tapedeckv1.GrantPermissionRequest{Rule: rule, Source: source})
+		})
+	return err
+}
+
+// WithdrawRule undoes DeclareRule. The rule stays while another source declares it.
+func (c *Client) WithdrawRule(ctx context.Context, rule *tapedeckv1.Rule, source string) error {
+	_, err := do(ctx, c, session.Route{},
+		func(ctx context.Context, n *node) (*tapedeckv1.RevokePermissionResponse, error) {
+			return n.auth.RevokePermission(ctx, &tapedeckv1.RevokePermissionRequest{Rule: rule, Source: source})
+		})
+	return err
+}
+
+// ListRulesWithSources lists all rules, and where they come from.
+func (c *Client) ListRulesWithSources(ctx context.Context) (*tapedeckv1.ListRulesResponse, error) {
+	return query(ctx, c, session.Route{},
+		func(ctx context.Context, n *node) (*tapedeckv1.ListRulesResponse, error) {
+			return n.auth.ListRules(ctx, &tapedeckv1.ListRulesRequest{})
+		})
+}
+
 // SetQuota replaces all limits of a principal. The principal "*" sets the default quota.
 func (c *Client) SetQuota(ctx context.Context, quota *tapedeckv1.Quota) error {
 	_, err := do(ctx, c, session.Route{},

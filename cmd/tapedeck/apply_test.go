@@ -63,7 +63,7 @@ func TestApplyComparesBothRulesAndQuotasOfANamedPrincipal(t *testing.T) {
 	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
 	const rules = "rules: [{principal: team, permissions: monitor}]\n"
 	const quotas = "quotas: [{principal: team, connections: 9}]\n"
-	both := "apply -f " + configFile(t, rules+quotas)
+	both := "apply --name both -f " + configFile(t, rules+quotas)
 	s.ok("", both, "made 2 changes")
 
 	onlyQuotas := "apply -f " + configFile(t, quotas)

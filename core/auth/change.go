@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 	"strings"
@@ -42,6 +43,8 @@ type Change struct {
 	// Known is the metadata version that the sender had applied. A token or rule is not added
 	// after a later revocation, which a delayed request could otherwise undo.
 	Known uint64
+	// Source is that of a RuleSource, which a grant adds and a revocation removes. It is a tagged field.
+	Source string
 }
 
 // Code implements wire.Coder.
@@ -72,7 +75,7 @@ func (v *Change) Validate() *model.Error {
 		}
 		return nil
 	case GrantPermission, RevokePermission:
-		return v.Rule.Validate()
+		return cmp.Or(v.Rule.Validate(), validateSource(v.Source))
 	case SetQuota, DeleteQuota:
 		if v.Quota.Principal == DefaultQuota {
 			return nil
@@ -111,11 +114,7 @@ func (p *Policy) apply(c *Change) *model.Error {
 	case GrantPermission:
 		return p.grant(c.Rule)
 	case RevokePermission:
-		i, ok := slices.BinarySearchFunc(p.Rules, c.Rule, compareRules)
-		if !ok {
-			return model.Errorf(model.NotFound, "rule %q does not exist; a revocation must match a rule exactly", c.Rule)
-		}
-		p.Rules = without(p.Rules, i)
+		return p.revoke(c.Rule, c.Source)
 	case SetQuota, DeleteQuota:
 		i, ok := p.findQuota(c.Quota.Principal)
 		switch {

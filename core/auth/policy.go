@@ -73,6 +73,8 @@ type Policy struct {
 	// Suspended refuses all callers but the builtin ones, after a recovery has found that the policy is out of date.
 	// It is not part of Code.
 	Suspended bool
+	// Sources is sorted by rule and source. It is not part of Code.
+	Sources []RuleSource
 }
 
 func (p Policy) findToken(id string) (int, bool) {

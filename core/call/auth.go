@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -48,6 +50,11 @@ func (m *ChangePolicy) KnownSince(version uint64) Request {
 	stamped := *m
 	stamped.Known = version
 	return &stamped
+}
+
+func changePolicyFields() tagged.Fields[any] {
+	source := func(c any) *string { return &c.(*ChangePolicy).Source }
+	return tagged.Of(tagged.Value(1, "recording the source of a rule", compat.V8, source, wire.String[string]))
 }
 
 // OpenOwnedProducer is OpenProducer in a principal's own namespace.

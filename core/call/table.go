@@ -424,7 +424,7 @@ func metadataCommands() []row {
 		{call: is[RenewProducer](), kind: 110, since: compat.V7, feature: "renewing a producer name",
 			response: is[Done](), effect: writes, repeatable: always, wait: noWait, access: nodesOnly},
 		{call: is[ChangePolicy](), kind: 108, since: v2, feature: "access control", response: is[Done](),
-			effect: writes, repeatable: never, wait: noWait, access: admin},
+			effect: writes, repeatable: never, wait: noWait, access: admin, fields: changePolicyFields()},
 
 		// Nodes and replicas.
 		{call: is[JoinNode](), kind: 80, since: v1, response: is[Done](),

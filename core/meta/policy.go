@@ -13,10 +13,17 @@ import (
 const expiredTokensStay = 30 * 24 * time.Hour
 
 // changePolicy applies a change. A new token also removes those that expired long ago.
-func (s *state) changePolicy(c *auth.Change) (err *model.Error) {
-	s.policy, err = s.policy.Apply(c, s.version)
-	if err != nil || c.Op != auth.CreateToken || !s.removesExpiredTokens() {
+func (s *state) changePolicy(c *auth.Change) *model.Error {
+	next, err := s.policy.Apply(c, s.version)
+	if err == nil && c.Op == auth.GrantPermission && s.recordsRuleSources() {
+		next, err = next.WithSource(auth.RuleSource{Rule: c.Rule, Source: c.Source})
+	}
+	if err != nil {
 		return err
+	}
+	s.policy = next
+	if c.Op != auth.CreateToken || !s.removesExpiredTokens() {
+		return nil
 	}
 	// The two times come from the node that took the request and from the leader. One clock that is ahead must not
 	// delete valid tokens.

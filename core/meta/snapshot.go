@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
@@ -42,6 +43,9 @@ func (s *state) Code(c *wire.Codec) {
 	if s.clusterVersion >= compat.V6 {
 		c.Bool(&s.policy.Suspended)
 		wire.Slice(c, &s.groupConfigs, pointed(call.CodeGroupConfig))
+	}
+	if s.recordsRuleSources() {
+		wire.Slice(c, &s.policy.Sources, auth.CodeRuleSource)
 	}
 	s.codeRecords(c)
 	s.producers.code(c, s.clusterVersion >= compat.V7)

@@ -15,6 +15,9 @@ const (
 	MaxAliasBytes      = 1024
 )
 
+// PushSourceLabel names the files of tapedeck apply that declare a subscription's push.
+const PushSourceLabel = "apply.push-source"
+
 // Label is a key and a value that the broker stores with a topic or subscription and never interprets.
 type Label struct{ Key, Value string }
 

@@ -1840,8 +1840,10 @@ type CreateSubscriptionRequest struct {
 	// How long a message may wait, for a consumer that runs only now and then: 1 s to 365 days. A
 	// younger backlog is no alarm, and an older one always is.
 	MaxBacklogWait *durationpb.Duration `protobuf:"bytes,24,opt,name=max_backlog_wait,json=maxBacklogWait,proto3" json:"max_backlog_wait,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The files of tapedeck apply that declare the push. It is stored as the label apply.push-source.
+	PushSource    string `protobuf:"bytes,30,opt,name=push_source,json=pushSource,proto3" json:"push_source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionRequest) Reset() {
@@ -2055,6 +2057,13 @@ func (x *CreateSubscriptionRequest) GetMaxBacklogWait() *durationpb.Duration {
 		return x.MaxBacklogWait
 	}
 	return nil
+}
+
+func (x *CreateSubscriptionRequest) GetPushSource() string {
+	if x != nil {
+		return x.PushSource
+	}
+	return ""
 }
 
 type isCreateSubscriptionRequest_Start interface {
@@ -3567,8 +3576,10 @@ type UpdateSubscriptionRequest struct {
 	DeclaredShareGroup *string `protobuf:"bytes,16,opt,name=declared_share_group,json=declaredShareGroup,proto3,oneof" json:"declared_share_group,omitempty"`
 	// Zero removes the setting.
 	MaxBacklogWait *durationpb.Duration `protobuf:"bytes,17,opt,name=max_backlog_wait,json=maxBacklogWait,proto3" json:"max_backlog_wait,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See CreateSubscriptionRequest. The empty string removes it.
+	PushSource    *string `protobuf:"bytes,30,opt,name=push_source,json=pushSource,proto3,oneof" json:"push_source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateSubscriptionRequest) Reset() {
@@ -3718,6 +3729,13 @@ func (x *UpdateSubscriptionRequest) GetMaxBacklogWait() *durationpb.Duration {
 		return x.MaxBacklogWait
 	}
 	return nil
+}
+
+func (x *UpdateSubscriptionRequest) GetPushSource() string {
+	if x != nil && x.PushSource != nil {
+		return *x.PushSource
+	}
+	return ""
 }
 
 type UpdateSubscriptionResponse struct {
@@ -4328,9 +4346,11 @@ type GetClusterResponse struct {
 	// The consumers that the responding node has refused. Set only on request.
 	Refusals []*ConsumerRefusal `protobuf:"bytes,13,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// The pairs of running nodes that cannot reach each other, while another node reaches both.
-	CutLinks      []*CutLink `protobuf:"bytes,14,rep,name=cut_links,json=cutLinks,proto3" json:"cut_links,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CutLinks []*CutLink `protobuf:"bytes,14,rep,name=cut_links,json=cutLinks,proto3" json:"cut_links,omitempty"`
+	// The number of replicas that the responding node gives a topic that is created without one.
+	DefaultReplicas uint32 `protobuf:"varint,15,opt,name=default_replicas,json=defaultReplicas,proto3" json:"default_replicas,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -4459,6 +4479,13 @@ func (x *GetClusterResponse) GetCutLinks() []*CutLink {
 		return x.CutLinks
 	}
 	return nil
+}
+
+func (x *GetClusterResponse) GetDefaultReplicas() uint32 {
+	if x != nil {
+		return x.DefaultReplicas
+	}
+	return 0
 }
 
 // CutLink names two nodes between which packets do not pass, in one direction or in both.
@@ -5607,7 +5634,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
 	"\x13DeleteTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"\xb3\t\n" +
+	"mapVersion\"\xd4\t\n" +
 	"\x19CreateSubscriptionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5639,7 +5666,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\vpubsub_name\x18\x16 \x01(\tR\n" +
 	"pubsubName\x120\n" +
 	"\x14declared_share_group\x18\x17 \x01(\tR\x12declaredShareGroup\x12C\n" +
-	"\x10max_backlog_wait\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\x0emaxBacklogWaitB\a\n" +
+	"\x10max_backlog_wait\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\x0emaxBacklogWait\x12\x1f\n" +
+	"\vpush_source\x18\x1e \x01(\tR\n" +
+	"pushSourceB\a\n" +
 	"\x05start\"a\n" +
 	"\x1aCreateSubscriptionResponse\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\x12\x1a\n" +
@@ -5812,7 +5841,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05start\"\xd4\b\n" +
+	"\x05start\"\x8a\t\n" +
 	"\x19UpdateSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12<\n" +
 	"\fack_deadline\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\vackDeadline\x12B\n" +
@@ -5835,7 +5864,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\vpubsub_name\x18\x0f \x01(\tH\x06R\n" +
 	"pubsubName\x88\x01\x01\x125\n" +
 	"\x14declared_share_group\x18\x10 \x01(\tH\aR\x12declaredShareGroup\x88\x01\x01\x12C\n" +
-	"\x10max_backlog_wait\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x0emaxBacklogWaitB\x18\n" +
+	"\x10max_backlog_wait\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x0emaxBacklogWait\x12$\n" +
+	"\vpush_source\x18\x1e \x01(\tH\bR\n" +
+	"pushSource\x88\x01\x01B\x18\n" +
 	"\x16_max_delivery_attemptsB\x14\n" +
 	"\x12_dead_letter_topicB\x1b\n" +
 	"\x19_max_in_flight_per_memberB\x10\n" +
@@ -5843,7 +5874,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\a_filterB\x12\n" +
 	"\x10_circuit_breakerB\x0e\n" +
 	"\f_pubsub_nameB\x17\n" +
-	"\x15_declared_share_group\"Y\n" +
+	"\x15_declared_share_groupB\x0e\n" +
+	"\f_push_source\"Y\n" +
 	"\x1aUpdateSubscriptionResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
 	"mapVersion\x12\x1a\n" +
@@ -5880,7 +5912,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
 	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\x12\x1a\n" +
-	"\brefusals\x18\x04 \x01(\bR\brefusals\"\x91\x05\n" +
+	"\brefusals\x18\x04 \x01(\bR\brefusals\"\xbc\x05\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -5899,7 +5931,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x10access_suspended\x18\v \x01(\bR\x0faccessSuspended\x12J\n" +
 	"\x13access_current_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\x128\n" +
 	"\brefusals\x18\r \x03(\v2\x1c.tapedeck.v1.ConsumerRefusalR\brefusals\x121\n" +
-	"\tcut_links\x18\x0e \x03(\v2\x14.tapedeck.v1.CutLinkR\bcutLinks\"<\n" +
+	"\tcut_links\x18\x0e \x03(\v2\x14.tapedeck.v1.CutLinkR\bcutLinks\x12)\n" +
+	"\x10default_replicas\x18\x0f \x01(\rR\x0fdefaultReplicas\"<\n" +
 	"\aCutLink\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +

@@ -190,6 +190,60 @@ func (x *Rule) GetResource() string {
 	return ""
 }
 
+// RuleSource records where a rule comes from. A rule can have several sources.
+type RuleSource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The files of tapedeck apply that declare the rule. Empty if it was granted without a source.
+	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleSource) Reset() {
+	*x = RuleSource{}
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleSource) ProtoMessage() {}
+
+func (x *RuleSource) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleSource.ProtoReflect.Descriptor instead.
+func (*RuleSource) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RuleSource) GetRule() *Rule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *RuleSource) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
 type Token struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -206,7 +260,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -218,7 +272,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[1]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -231,7 +285,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{1}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Token) GetId() string {
@@ -290,7 +344,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -302,7 +356,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[2]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -315,7 +369,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{2}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -354,7 +408,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -366,7 +420,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[3]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -379,7 +433,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{3}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{4}
 }
 
 type WhoAmIResponse struct {
@@ -405,7 +459,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +471,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[4]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +484,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{4}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *WhoAmIResponse) GetAuthenticationEnabled() bool {
@@ -510,7 +564,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +576,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[5]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +589,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{5}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateTokenRequest) GetPrincipal() string {
@@ -577,7 +631,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +643,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[6]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +656,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{6}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateTokenResponse) GetToken() *Token {
@@ -629,7 +683,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +695,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +708,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListTokensRequest) GetPrincipal() string {
@@ -673,7 +727,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -685,7 +739,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -698,7 +752,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListTokensResponse) GetTokens() []*Token {
@@ -717,7 +771,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +783,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +796,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RevokeTokenRequest) GetId() string {
@@ -760,7 +814,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +826,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,19 +839,21 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{11}
 }
 
 type GrantPermissionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rule          *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// If set, the cluster records that this source declares the rule; see RuleSource. Needs cluster version 8.
+	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GrantPermissionRequest) Reset() {
 	*x = GrantPermissionRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +865,7 @@ func (x *GrantPermissionRequest) String() string {
 func (*GrantPermissionRequest) ProtoMessage() {}
 
 func (x *GrantPermissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +878,7 @@ func (x *GrantPermissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantPermissionRequest.ProtoReflect.Descriptor instead.
 func (*GrantPermissionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{11}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GrantPermissionRequest) GetRule() *Rule {
@@ -830,6 +886,13 @@ func (x *GrantPermissionRequest) GetRule() *Rule {
 		return x.Rule
 	}
 	return nil
+}
+
+func (x *GrantPermissionRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
 }
 
 type GrantPermissionResponse struct {
@@ -840,7 +903,7 @@ type GrantPermissionResponse struct {
 
 func (x *GrantPermissionResponse) Reset() {
 	*x = GrantPermissionResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +915,7 @@ func (x *GrantPermissionResponse) String() string {
 func (*GrantPermissionResponse) ProtoMessage() {}
 
 func (x *GrantPermissionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,19 +928,21 @@ func (x *GrantPermissionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantPermissionResponse.ProtoReflect.Descriptor instead.
 func (*GrantPermissionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{13}
 }
 
 type RevokePermissionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rule          *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// If set, only this source stops declaring the rule, which stays while another does. Needs cluster version 8.
+	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RevokePermissionRequest) Reset() {
 	*x = RevokePermissionRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +954,7 @@ func (x *RevokePermissionRequest) String() string {
 func (*RevokePermissionRequest) ProtoMessage() {}
 
 func (x *RevokePermissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +967,7 @@ func (x *RevokePermissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokePermissionRequest.ProtoReflect.Descriptor instead.
 func (*RevokePermissionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RevokePermissionRequest) GetRule() *Rule {
@@ -910,6 +975,13 @@ func (x *RevokePermissionRequest) GetRule() *Rule {
 		return x.Rule
 	}
 	return nil
+}
+
+func (x *RevokePermissionRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
 }
 
 type RevokePermissionResponse struct {
@@ -920,7 +992,7 @@ type RevokePermissionResponse struct {
 
 func (x *RevokePermissionResponse) Reset() {
 	*x = RevokePermissionResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1004,7 @@ func (x *RevokePermissionResponse) String() string {
 func (*RevokePermissionResponse) ProtoMessage() {}
 
 func (x *RevokePermissionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1017,7 @@ func (x *RevokePermissionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokePermissionResponse.ProtoReflect.Descriptor instead.
 func (*RevokePermissionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{15}
 }
 
 type ListRulesRequest struct {
@@ -958,7 +1030,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1042,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1055,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListRulesRequest) GetPrincipal() string {
@@ -994,15 +1066,17 @@ func (x *ListRulesRequest) GetPrincipal() string {
 }
 
 type ListRulesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rules         []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rules []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	// A rule from before cluster version 8 has no source until it is granted again.
+	Sources       []*RuleSource `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1088,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,12 +1101,19 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
 	if x != nil {
 		return x.Rules
+	}
+	return nil
+}
+
+func (x *ListRulesResponse) GetSources() []*RuleSource {
+	if x != nil {
+		return x.Sources
 	}
 	return nil
 }
@@ -1046,7 +1127,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1139,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1152,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetQuotaRequest) GetQuota() *Quota {
@@ -1089,7 +1170,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1182,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1195,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{19}
 }
 
 type DeleteQuotaRequest struct {
@@ -1126,7 +1207,7 @@ type DeleteQuotaRequest struct {
 
 func (x *DeleteQuotaRequest) Reset() {
 	*x = DeleteQuotaRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1219,7 @@ func (x *DeleteQuotaRequest) String() string {
 func (*DeleteQuotaRequest) ProtoMessage() {}
 
 func (x *DeleteQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1232,7 @@ func (x *DeleteQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQuotaRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteQuotaRequest) GetPrincipal() string {
@@ -1169,7 +1250,7 @@ type DeleteQuotaResponse struct {
 
 func (x *DeleteQuotaResponse) Reset() {
 	*x = DeleteQuotaResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1262,7 @@ func (x *DeleteQuotaResponse) String() string {
 func (*DeleteQuotaResponse) ProtoMessage() {}
 
 func (x *DeleteQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1275,7 @@ func (x *DeleteQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQuotaResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{21}
 }
 
 type ListQuotasRequest struct {
@@ -1205,7 +1286,7 @@ type ListQuotasRequest struct {
 
 func (x *ListQuotasRequest) Reset() {
 	*x = ListQuotasRequest{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1298,7 @@ func (x *ListQuotasRequest) String() string {
 func (*ListQuotasRequest) ProtoMessage() {}
 
 func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1311,7 @@ func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{22}
 }
 
 type ListQuotasResponse struct {
@@ -1242,7 +1323,7 @@ type ListQuotasResponse struct {
 
 func (x *ListQuotasResponse) Reset() {
 	*x = ListQuotasResponse{}
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1335,7 @@ func (x *ListQuotasResponse) String() string {
 func (*ListQuotasResponse) ProtoMessage() {}
 
 func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_auth_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_auth_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1348,7 @@ func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ListQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_auth_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListQuotasResponse) GetQuotas() []*Quota {
@@ -1287,7 +1368,11 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"\n" +
 	"permission\x18\x02 \x01(\x0e2\x17.tapedeck.v1.PermissionR\n" +
 	"permission\x12\x1a\n" +
-	"\bresource\x18\x03 \x01(\tR\bresource\"\xeb\x01\n" +
+	"\bresource\x18\x03 \x01(\tR\bresource\"K\n" +
+	"\n" +
+	"RuleSource\x12%\n" +
+	"\x04rule\x18\x01 \x01(\v2\x11.tapedeck.v1.RuleR\x04rule\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"\xeb\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12 \n" +
@@ -1328,17 +1413,20 @@ const file_tapedeck_v1_auth_proto_rawDesc = "" +
 	"\x06tokens\x18\x01 \x03(\v2\x12.tapedeck.v1.TokenR\x06tokens\"$\n" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x15\n" +
-	"\x13RevokeTokenResponse\"?\n" +
+	"\x13RevokeTokenResponse\"W\n" +
 	"\x16GrantPermissionRequest\x12%\n" +
-	"\x04rule\x18\x01 \x01(\v2\x11.tapedeck.v1.RuleR\x04rule\"\x19\n" +
-	"\x17GrantPermissionResponse\"@\n" +
+	"\x04rule\x18\x01 \x01(\v2\x11.tapedeck.v1.RuleR\x04rule\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"\x19\n" +
+	"\x17GrantPermissionResponse\"X\n" +
 	"\x17RevokePermissionRequest\x12%\n" +
-	"\x04rule\x18\x01 \x01(\v2\x11.tapedeck.v1.RuleR\x04rule\"\x1a\n" +
+	"\x04rule\x18\x01 \x01(\v2\x11.tapedeck.v1.RuleR\x04rule\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"\x1a\n" +
 	"\x18RevokePermissionResponse\"0\n" +
 	"\x10ListRulesRequest\x12\x1c\n" +
-	"\tprincipal\x18\x01 \x01(\tR\tprincipal\"<\n" +
+	"\tprincipal\x18\x01 \x01(\tR\tprincipal\"o\n" +
 	"\x11ListRulesResponse\x12'\n" +
-	"\x05rules\x18\x01 \x03(\v2\x11.tapedeck.v1.RuleR\x05rules\";\n" +
+	"\x05rules\x18\x01 \x03(\v2\x11.tapedeck.v1.RuleR\x05rules\x121\n" +
+	"\asources\x18\x02 \x03(\v2\x17.tapedeck.v1.RuleSourceR\asources\";\n" +
 	"\x0fSetQuotaRequest\x12(\n" +
 	"\x05quota\x18\x01 \x01(\v2\x12.tapedeck.v1.QuotaR\x05quota\"\x12\n" +
 	"\x10SetQuotaResponse\"2\n" +
@@ -1399,75 +1487,78 @@ func file_tapedeck_v1_auth_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_auth_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tapedeck_v1_auth_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_tapedeck_v1_auth_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tapedeck_v1_auth_proto_goTypes = []any{
 	(Permission)(0),                  // 0: tapedeck.v1.Permission
 	(*Rule)(nil),                     // 1: tapedeck.v1.Rule
-	(*Token)(nil),                    // 2: tapedeck.v1.Token
-	(*Quota)(nil),                    // 3: tapedeck.v1.Quota
-	(*WhoAmIRequest)(nil),            // 4: tapedeck.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),           // 5: tapedeck.v1.WhoAmIResponse
-	(*CreateTokenRequest)(nil),       // 6: tapedeck.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),      // 7: tapedeck.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),        // 8: tapedeck.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),       // 9: tapedeck.v1.ListTokensResponse
-	(*RevokeTokenRequest)(nil),       // 10: tapedeck.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),      // 11: tapedeck.v1.RevokeTokenResponse
-	(*GrantPermissionRequest)(nil),   // 12: tapedeck.v1.GrantPermissionRequest
-	(*GrantPermissionResponse)(nil),  // 13: tapedeck.v1.GrantPermissionResponse
-	(*RevokePermissionRequest)(nil),  // 14: tapedeck.v1.RevokePermissionRequest
-	(*RevokePermissionResponse)(nil), // 15: tapedeck.v1.RevokePermissionResponse
-	(*ListRulesRequest)(nil),         // 16: tapedeck.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),        // 17: tapedeck.v1.ListRulesResponse
-	(*SetQuotaRequest)(nil),          // 18: tapedeck.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),         // 19: tapedeck.v1.SetQuotaResponse
-	(*DeleteQuotaRequest)(nil),       // 20: tapedeck.v1.DeleteQuotaRequest
-	(*DeleteQuotaResponse)(nil),      // 21: tapedeck.v1.DeleteQuotaResponse
-	(*ListQuotasRequest)(nil),        // 22: tapedeck.v1.ListQuotasRequest
-	(*ListQuotasResponse)(nil),       // 23: tapedeck.v1.ListQuotasResponse
-	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 25: google.protobuf.Duration
+	(*RuleSource)(nil),               // 2: tapedeck.v1.RuleSource
+	(*Token)(nil),                    // 3: tapedeck.v1.Token
+	(*Quota)(nil),                    // 4: tapedeck.v1.Quota
+	(*WhoAmIRequest)(nil),            // 5: tapedeck.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),           // 6: tapedeck.v1.WhoAmIResponse
+	(*CreateTokenRequest)(nil),       // 7: tapedeck.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),      // 8: tapedeck.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),        // 9: tapedeck.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),       // 10: tapedeck.v1.ListTokensResponse
+	(*RevokeTokenRequest)(nil),       // 11: tapedeck.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),      // 12: tapedeck.v1.RevokeTokenResponse
+	(*GrantPermissionRequest)(nil),   // 13: tapedeck.v1.GrantPermissionRequest
+	(*GrantPermissionResponse)(nil),  // 14: tapedeck.v1.GrantPermissionResponse
+	(*RevokePermissionRequest)(nil),  // 15: tapedeck.v1.RevokePermissionRequest
+	(*RevokePermissionResponse)(nil), // 16: tapedeck.v1.RevokePermissionResponse
+	(*ListRulesRequest)(nil),         // 17: tapedeck.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),        // 18: tapedeck.v1.ListRulesResponse
+	(*SetQuotaRequest)(nil),          // 19: tapedeck.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),         // 20: tapedeck.v1.SetQuotaResponse
+	(*DeleteQuotaRequest)(nil),       // 21: tapedeck.v1.DeleteQuotaRequest
+	(*DeleteQuotaResponse)(nil),      // 22: tapedeck.v1.DeleteQuotaResponse
+	(*ListQuotasRequest)(nil),        // 23: tapedeck.v1.ListQuotasRequest
+	(*ListQuotasResponse)(nil),       // 24: tapedeck.v1.ListQuotasResponse
+	(*timestamppb.Timestamp)(nil),    // 25: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 26: google.protobuf.Duration
 }
 var file_tapedeck_v1_auth_proto_depIdxs = []int32{
 	0,  // 0: tapedeck.v1.Rule.permission:type_name -> tapedeck.v1.Permission
-	24, // 1: tapedeck.v1.Token.create_time:type_name -> google.protobuf.Timestamp
-	24, // 2: tapedeck.v1.Token.expire_time:type_name -> google.protobuf.Timestamp
-	24, // 3: tapedeck.v1.WhoAmIResponse.expire_time:type_name -> google.protobuf.Timestamp
-	1,  // 4: tapedeck.v1.WhoAmIResponse.rules:type_name -> tapedeck.v1.Rule
-	3,  // 5: tapedeck.v1.WhoAmIResponse.quota:type_name -> tapedeck.v1.Quota
-	25, // 6: tapedeck.v1.CreateTokenRequest.ttl:type_name -> google.protobuf.Duration
-	2,  // 7: tapedeck.v1.CreateTokenResponse.token:type_name -> tapedeck.v1.Token
-	2,  // 8: tapedeck.v1.ListTokensResponse.tokens:type_name -> tapedeck.v1.Token
-	1,  // 9: tapedeck.v1.GrantPermissionRequest.rule:type_name -> tapedeck.v1.Rule
-	1,  // 10: tapedeck.v1.RevokePermissionRequest.rule:type_name -> tapedeck.v1.Rule
-	1,  // 11: tapedeck.v1.ListRulesResponse.rules:type_name -> tapedeck.v1.Rule
-	3,  // 12: tapedeck.v1.SetQuotaRequest.quota:type_name -> tapedeck.v1.Quota
-	3,  // 13: tapedeck.v1.ListQuotasResponse.quotas:type_name -> tapedeck.v1.Quota
-	4,  // 14: tapedeck.v1.AuthService.WhoAmI:input_type -> tapedeck.v1.WhoAmIRequest
-	6,  // 15: tapedeck.v1.AuthService.CreateToken:input_type -> tapedeck.v1.CreateTokenRequest
-	8,  // 16: tapedeck.v1.AuthService.ListTokens:input_type -> tapedeck.v1.ListTokensRequest
-	10, // 17: tapedeck.v1.AuthService.RevokeToken:input_type -> tapedeck.v1.RevokeTokenRequest
-	12, // 18: tapedeck.v1.AuthService.GrantPermission:input_type -> tapedeck.v1.GrantPermissionRequest
-	14, // 19: tapedeck.v1.AuthService.RevokePermission:input_type -> tapedeck.v1.RevokePermissionRequest
-	16, // 20: tapedeck.v1.AuthService.ListRules:input_type -> tapedeck.v1.ListRulesRequest
-	18, // 21: tapedeck.v1.AuthService.SetQuota:input_type -> tapedeck.v1.SetQuotaRequest
-	20, // 22: tapedeck.v1.AuthService.DeleteQuota:input_type -> tapedeck.v1.DeleteQuotaRequest
-	22, // 23: tapedeck.v1.AuthService.ListQuotas:input_type -> tapedeck.v1.ListQuotasRequest
-	5,  // 24: tapedeck.v1.AuthService.WhoAmI:output_type -> tapedeck.v1.WhoAmIResponse
-	7,  // 25: tapedeck.v1.AuthService.CreateToken:output_type -> tapedeck.v1.CreateTokenResponse
-	9,  // 26: tapedeck.v1.AuthService.ListTokens:output_type -> tapedeck.v1.ListTokensResponse
-	11, // 27: tapedeck.v1.AuthService.RevokeToken:output_type -> tapedeck.v1.RevokeTokenResponse
-	13, // 28: tapedeck.v1.AuthService.GrantPermission:output_type -> tapedeck.v1.GrantPermissionResponse
-	15, // 29: tapedeck.v1.AuthService.RevokePermission:output_type -> tapedeck.v1.RevokePermissionResponse
-	17, // 30: tapedeck.v1.AuthService.ListRules:output_type -> tapedeck.v1.ListRulesResponse
-	19, // 31: tapedeck.v1.AuthService.SetQuota:output_type -> tapedeck.v1.SetQuotaResponse
-	21, // 32: tapedeck.v1.AuthService.DeleteQuota:output_type -> tapedeck.v1.DeleteQuotaResponse
-	23, // 33: tapedeck.v1.AuthService.ListQuotas:output_type -> tapedeck.v1.ListQuotasResponse
-	24, // [24:34] is the sub-list for method output_type
-	14, // [14:24] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	1,  // 1: tapedeck.v1.RuleSource.rule:type_name -> tapedeck.v1.Rule
+	25, // 2: tapedeck.v1.Token.create_time:type_name -> google.protobuf.Timestamp
+	25, // 3: tapedeck.v1.Token.expire_time:type_name -> google.protobuf.Timestamp
+	25, // 4: tapedeck.v1.WhoAmIResponse.expire_time:type_name -> google.protobuf.Timestamp
+	1,  // 5: tapedeck.v1.WhoAmIResponse.rules:type_name -> tapedeck.v1.Rule
+	4,  // 6: tapedeck.v1.WhoAmIResponse.quota:type_name -> tapedeck.v1.Quota
+	26, // 7: tapedeck.v1.CreateTokenRequest.ttl:type_name -> google.protobuf.Duration
+	3,  // 8: tapedeck.v1.CreateTokenResponse.token:type_name -> tapedeck.v1.Token
+	3,  // 9: tapedeck.v1.ListTokensResponse.tokens:type_name -> tapedeck.v1.Token
+	1,  // 10: tapedeck.v1.GrantPermissionRequest.rule:type_name -> tapedeck.v1.Rule
+	1,  // 11: tapedeck.v1.RevokePermissionRequest.rule:type_name -> tapedeck.v1.Rule
+	1,  // 12: tapedeck.v1.ListRulesResponse.rules:type_name -> tapedeck.v1.Rule
+	2,  // 13: tapedeck.v1.ListRulesResponse.sources:type_name -> tapedeck.v1.RuleSource
+	4,  // 14: tapedeck.v1.SetQuotaRequest.quota:type_name -> tapedeck.v1.Quota
+	4,  // 15: tapedeck.v1.ListQuotasResponse.quotas:type_name -> tapedeck.v1.Quota
+	5,  // 16: tapedeck.v1.AuthService.WhoAmI:input_type -> tapedeck.v1.WhoAmIRequest
+	7,  // 17: tapedeck.v1.AuthService.CreateToken:input_type -> tapedeck.v1.CreateTokenRequest
+	9,  // 18: tapedeck.v1.AuthService.ListTokens:input_type -> tapedeck.v1.ListTokensRequest
+	11, // 19: tapedeck.v1.AuthService.RevokeToken:input_type -> tapedeck.v1.RevokeTokenRequest
+	13, // 20: tapedeck.v1.AuthService.GrantPermission:input_type -> tapedeck.v1.GrantPermissionRequest
+	15, // 21: tapedeck.v1.AuthService.RevokePermission:input_type -> tapedeck.v1.RevokePermissionRequest
+	17, // 22: tapedeck.v1.AuthService.ListRules:input_type -> tapedeck.v1.ListRulesRequest
+	19, // 23: tapedeck.v1.AuthService.SetQuota:input_type -> tapedeck.v1.SetQuotaRequest
+	21, // 24: tapedeck.v1.AuthService.DeleteQuota:input_type -> tapedeck.v1.DeleteQuotaRequest
+	23, // 25: tapedeck.v1.AuthService.ListQuotas:input_type -> tapedeck.v1.ListQuotasRequest
+	6,  // 26: tapedeck.v1.AuthService.WhoAmI:output_type -> tapedeck.v1.WhoAmIResponse
+	8,  // 27: tapedeck.v1.AuthService.CreateToken:output_type -> tapedeck.v1.CreateTokenResponse
+	10, // 28: tapedeck.v1.AuthService.ListTokens:output_type -> tapedeck.v1.ListTokensResponse
+	12, // 29: tapedeck.v1.AuthService.RevokeToken:output_type -> tapedeck.v1.RevokeTokenResponse
+	14, // 30: tapedeck.v1.AuthService.GrantPermission:output_type -> tapedeck.v1.GrantPermissionResponse
+	16, // 31: tapedeck.v1.AuthService.RevokePermission:output_type -> tapedeck.v1.RevokePermissionResponse
+	18, // 32: tapedeck.v1.AuthService.ListRules:output_type -> tapedeck.v1.ListRulesResponse
+	20, // 33: tapedeck.v1.AuthService.SetQuota:output_type -> tapedeck.v1.SetQuotaResponse
+	22, // 34: tapedeck.v1.AuthService.DeleteQuota:output_type -> tapedeck.v1.DeleteQuotaResponse
+	24, // 35: tapedeck.v1.AuthService.ListQuotas:output_type -> tapedeck.v1.ListQuotasResponse
+	26, // [26:36] is the sub-list for method output_type
+	16, // [16:26] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_auth_proto_init() }
@@ -1481,7 +1572,7 @@ func file_tapedeck_v1_auth_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_auth_proto_rawDesc), len(file_tapedeck_v1_auth_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2,8 +2,9 @@
 // cluster in that form. It uses only the Go client.
 //
 // [Load] reads and checks the files. [NewPlan] compares them with the cluster, and checks all changes.
-// [Plan.Execute] makes the changes in stages, each of which needs only the earlier ones. Nothing is remembered
-// between runs: every change is one that the next comparison no longer finds, so an interrupted run can be repeated.
+// [Plan.Execute] makes the changes in stages, each of which needs only the earlier ones. Every change is one that
+// the next comparison does not find, so an interrupted run can be repeated. Between runs, the cluster remembers
+// only which files have granted each rule and push; see origin.go.
 //
 // Each kind of resource has a table of fields, which drives the parser, the comparison, the explanation of a change,
 // [Dump] and [Schema]. A new setting needs a row there with a decision about its effects,

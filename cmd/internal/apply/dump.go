@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -43,7 +44,8 @@ func Dump(ctx context.Context, cl *client.Client, asJSON bool) (text []byte, not
 	addSection(root, &subscriptions, sortedValues(s.subscriptions))
 	if s.may(auth.Admin, "") {
 		addSection(root, &grants, grantsOf(s.rules))
-		addSection(root, &quotas, sortedValues(s.quotas))
+		// An unlimited value is written out where the default quota has a limit, because apply requires that.
+		addSection(root, &quotas, sortedValues(s.quotas), s.quotas[auth.DefaultQuota])
 	} else {
 		notes = append(notes, "rules and quotas are left out, because they need the admin permission")
 	}
@@ -114,12 +116,15 @@ func sortedValues[R any](m map[string]R) (values []R) {
 	return values
 }
 
-func addSection[R any](root *yaml.Node, k *kind[R], resources []R) {
+// addSection omits a field whose value is that of the kind's defaults and of each further default.
+func addSection[R any](root *yaml.Node, k *kind[R], resources []R, defaults ...R) {
+	defaults = append(defaults, k.defaults)
 	list := &yaml.Node{Kind: yaml.SequenceNode}
 	for i := range resources {
 		item := &yaml.Node{Kind: yaml.MappingNode}
 		for _, f := range k.fields {
-			if text := f.value.get(&resources[i]); text != f.value.get(&k.defaults) {
+			text := f.value.get(&resources[i])
+			if slices.ContainsFunc(defaults, func(d R) bool { return f.value.get(&d) != text }) {
 				item.Content = append(item.Content, plainNode(f.name), f.value.node(text))
 			}
 		}

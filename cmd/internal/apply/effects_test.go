@@ -83,12 +83,13 @@ func TestThePlanNamesEachLimitThatItLifts(t *testing.T) {
 	}
 	const all = "- {principal: '*', publish-rate: 1MiB, consume-rate: 20MiB, connections: 100}\n"
 	admin.apply("quotas:\n" + all + "- {principal: slow, publish-rate: 1KiB, consume-rate: 1GiB, connections: 100}")
-	wantText(t, explained("quotas: [{principal: team, publish-rate: 5MiB}]"), `create quota team
+	wantText(t, explained("quotas: [{principal: team, publish-rate: 5MiB, consume-rate: 0, connections: 0}]"),
+		`create quota team
   publish-rate: 5MiB
   * raises the publish-rate limit of 1MiB that the quota * sets to 5MiB
   * lifts the consume-rate limit of 20MiB that the quota * sets
   * lifts the connections limit of 100 that the quota * sets`)
-	wantText(t, explained("quotas:\n"+all+"- {principal: team}", "*"), `update quota team
+	wantText(t, explained("quotas:\n"+all+"- {principal: team, publish-rate: 0}", "*"), `update quota team
   publish-rate: 5MiB -> 0
   * lifts the publish-rate limit of 5MiB
 delete quota slow

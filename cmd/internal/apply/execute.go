@@ -25,15 +25,12 @@ func (p *Plan) Execute(ctx context.Context, cl *client.Client, done func(c *Chan
 		return err
 	}
 	e := execution{client: cl, done: done}
-	for rest := p.Changes; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].stage == rest[0].stage {
-			n++
-		}
-		if err := e.runStage(ctx, rest[:n]); err != nil {
-			return fmt.Errorf("%w\n  %s", err, e.summary(len(p.Changes)))
-		}
-		rest = rest[n:]
+	if err := e.runStages(ctx, p.Changes); err != nil {
+		return fmt.Errorf("%w\n  %s", err, e.summary(len(p.Changes)))
+	}
+	records := execution{client: cl, done: func(*Change, []string) {}}
+	if err := records.runStages(ctx, p.records); err != nil {
+		return fmt.Errorf("record what the files grant: %w", err)
 	}
 	return nil
 }
@@ -57,6 +54,20 @@ func (e *execution) summary(total int) string {
 		return text + "; the others cannot be made until that cause is removed"
 	}
 	return text + "; repeat the command to make the others"
+}
+
+func (e *execution) runStages(ctx context.Context, rest []*Change) error {
+	for len(rest) > 0 {
+		n := 1
+		for n < len(rest) && rest[n].stage == rest[0].stage {
+			n++
+		}
+		if err := e.runStage(ctx, rest[:n]); err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	return nil
 }
 
 func (e *execution) runStage(ctx context.Context, changes []*Change) error {
@@ -84,7 +95,7 @@ func (e *execution) runChange(ctx context.Context, c *Change) error {
 	})
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if isAlreadyDeleted := c.Action == remove && hasCode(err, connect.CodeNotFound); err == nil || isAlreadyDeleted {
+	if isAlreadyDeleted := c.Action == remove && isNotFound(err); err == nil || isAlreadyDeleted {
 		e.made++
 		e.done(c, warnings)
 		return nil
@@ -107,6 +118,8 @@ func untilKnown(ctx context.Context, change func() error) error {
 		}
 	}
 }
+
+func isNotFound(err error) bool { return hasCode(err, connect.CodeNotFound) }
 
 func isUnknown(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)

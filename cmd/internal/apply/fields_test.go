@@ -36,6 +36,8 @@ var notFields = map[string]string{
 	"created_by_share_group":  "the cluster sets it",
 	"discards_messages":       "the cluster sets it",
 
+	"push_source": "apply sets it",
+
 	"labels":                "only the Pub/Sub API sets it",
 	"alias":                 "pubsub-name, unless the Pub/Sub API has set it",
 	"min_retention_time":    "only the Pub/Sub API sets it",

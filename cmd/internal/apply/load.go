@@ -22,6 +22,11 @@ type Files struct {
 	principals    map[string]bool   // that a rule or a quota names
 	sections      map[string]source // where each first appears, even if it is empty
 	blank         []source          // the files without a section
+
+	// See origin.go.
+	origins, baseNames, parents map[string]bool
+	directoryOrigins            []string
+	ruleOrigins                 map[auth.Rule][]string
 }
 
 func (f *Files) has(section string) bool {
@@ -29,7 +34,7 @@ func (f *Files) has(section string) bool {
 	return ok
 }
 
-// HasRules reports whether a file has the section rules, without which no rule is revoked.
+// HasRules reports whether a file has the section rules.
 func (f *Files) HasRules() bool { return f.has(grants.section) }
 
 // Stdin is the path that stands for standard input.
@@ -44,10 +49,14 @@ func Load(paths []string, stdin io.Reader) (*Files, error) {
 		quotas:        map[string]declared[auth.Quota]{},
 		principals:    map[string]bool{},
 		sections:      map[string]source{},
+		origins:       map[string]bool{},
+		parents:       map[string]bool{},
+		baseNames:     map[string]bool{},
+		ruleOrigins:   map[auth.Rule][]string{},
 	}}
 	for _, path := range paths {
 		if path == Stdin {
-			l.read("stdin", stdin)
+			l.read("stdin", streamOrigin, stdin)
 		} else {
 			l.visit(path, true)
 		}
@@ -69,20 +78,26 @@ type loader struct {
 	Files
 	found       problems
 	directories []os.FileInfo // those that were visited
+	origin      string        // of the file that is being read
 }
 
 // visit follows symbolic links, because --prune would delete the resources of a skipped file.
 func (l *loader) visit(path string, isNamed bool) {
 	isYAML := slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
+	var origin string
 	info, err := os.Stat(path)
+	if err == nil {
+		origin, err = originOf(path, info)
+	}
 	switch {
 	case err != nil:
 	case info.IsDir():
+		l.directoryOrigins = append(l.directoryOrigins, origin)
 		err = l.visitDirectory(path, info)
 	case isNamed || isYAML:
 		var file *os.File
 		if file, err = os.Open(path); err == nil {
-			l.read(path, file)
+			l.read(path, origin, file)
 			_ = file.Close()
 		}
 	}
@@ -106,7 +121,11 @@ func (l *loader) visitDirectory(path string, info os.FileInfo) error {
 	return err
 }
 
-func (l *loader) read(name string, r io.Reader) {
+func (l *loader) read(name, origin string, r io.Reader) {
+	l.origin = origin
+	l.origins[origin] = true
+	l.parents[filepath.Dir(origin)] = true
+	l.baseNames[filepath.Base(origin)] = true
 	text, err := cli.ReadText(r)
 	if err != nil {
 		l.found.addf(source{file: name}, "%v", err)
@@ -187,6 +206,7 @@ func (l *loader) addTopic(d declared[topic]) {
 
 func (l *loader) addSubscription(d declared[subscription]) {
 	d.spec.loadPush(d.at, &l.found)
+	d.spec.pushOrigin = l.origin
 	if err := d.spec.validate(); err != nil {
 		l.found = append(l.found, subscriptions.refusal(d.at, err))
 	}
@@ -212,6 +232,9 @@ func (l *loader) addGrant(d declared[grant]) {
 			return
 		}
 		l.rules[r] = d.at
+		if !slices.Contains(l.ruleOrigins[r], l.origin) {
+			l.ruleOrigins[r] = append(l.ruleOrigins[r], l.origin)
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ type Plan struct {
 	// QuotasOfOthers counts their remaining quotas, if the files have the section quotas.
 	QuotasOfOthers int
 
+	// records update the origins that the cluster stores. They change no access, so they are not among the Changes.
+	records []*Change
 	denied  problems
 	files   *Files
 	options Options
@@ -50,7 +52,7 @@ type Change struct {
 	stage stage
 	// definition is the resource after the change, as a request. It is nil for a deletion or a takeover.
 	definition call.Request
-	run        func(context.Context, *client.Client) (warnings []string, err error)
+	run        runFunc
 }
 
 const (
@@ -126,6 +128,8 @@ type planner struct {
 	found problems
 	// ruleChanges has the change for each rule that is granted or revoked.
 	ruleChanges map[auth.Rule]*Change
+	// ownOrigins has the stored origins that stand for the files.
+	ownOrigins map[string]bool
 }
 
 // NewPlan compares the files with the cluster, and only reads. Its error lists the reasons why the cluster cannot be
@@ -137,13 +141,16 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, options Optio
 	}
 	p := &planner{Plan: Plan{files: files, options: options}, have: have, ruleChanges: map[auth.Rule]*Change{}}
 	p.checkPruning()
+	p.findOwnOrigins()
 	p.planTopics()
 	p.planPolicy()
 	p.planSubscriptions()
+	p.planPushOrigins()
 	p.planPushPrincipals(ctx, cl)
 	slices.SortFunc(p.Changes, func(a, b *Change) int {
 		return cmp.Or(compareStages(a.stage, b.stage), cmp.Compare(a.Name, b.Name))
 	})
+	slices.SortStableFunc(p.records, func(a, b *Change) int { return compareStages(a.stage, b.stage) })
 	p.checkLimits()
 	if err := p.checkCluster(ctx, cl); err != nil {
 		return nil, err

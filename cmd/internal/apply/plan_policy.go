@@ -22,9 +22,13 @@ func (p *planner) planPolicy() {
 		p.grantRules()
 		p.revokeRules()
 		p.noteKeptRules()
+		p.checkRulesWithoutOrigin()
 	} else if p.options.RevokeUndeclared && !p.files.has(grants.section) {
 		p.found.addf(source{}, "--revoke-undeclared needs a file with the section rules")
+	} else if p.have.may(auth.Admin, "") {
+		p.revokeRules() // the last rule may have taken its section with it
 	}
+	p.recordRuleOrigins()
 	if p.manages(quotas.section) {
 		p.planQuotas()
 	}
@@ -32,6 +36,9 @@ func (p *planner) planPolicy() {
 	p.listRemainingRules()
 	p.listRemainingQuotas()
 	p.noteACLsForEveryone()
+	if len(p.files.rules) > 0 && !p.have.recordsOrigins {
+		p.Notes = append(p.Notes, "the cluster cannot record what these files grant until tapedeck cluster upgrade")
+	}
 	if len(p.Changes) > before && !p.have.isAuthenticated {
 		p.Notes = append(p.Notes,
 			"authentication is off; rules and quotas take effect once the nodes run with --admin-token-file")
@@ -76,9 +83,7 @@ func (p *planner) grantRules() {
 		policies[r.Principal] = policy
 		c := &Change{Action: create, at: at, stage: stage{phase: grantRules},
 			definition: &call.ChangePolicy{Change: change},
-			run: func(ctx context.Context, cl *client.Client) ([]string, error) {
-				return nil, cl.GrantPermission(ctx, ruleToAPI(r))
-			}}
+			run:        grantRule(r, p.originsToRecord(p.files.ruleOrigins[r]...))}
 		c.addEffects(grants.effects(&grants.defaults, &grant{r, []auth.Permission{r.Permission}}))
 		p.addRuleChange(r, c)
 	}
@@ -91,28 +96,41 @@ func (p *planner) noteWildcard(principal, subject string) {
 	}
 }
 
+// revokesByFlag reports whether --prune or --revoke-undeclared revokes a rule, whatever its origin.
+func (p *planner) revokesByFlag(r auth.Rule) bool {
+	_, isDeclared := p.files.rules[r]
+	isNamed := p.files.principals[r.Principal]
+	isCovered := p.options.prunes(r.Resource) || (isNamed && p.options.RevokeUndeclared)
+	return isCovered && !isDeclared && p.files.HasRules()
+}
+
 func (p *planner) revokeRules() {
 	for _, r := range p.have.rules {
-		_, isDeclared := p.files.rules[r]
-		isNamed := p.files.principals[r.Principal]
-		isCovered := p.options.prunes(r.Resource) || (isNamed && p.options.RevokeUndeclared)
-		if isCovered && !isDeclared {
-			p.addRuleChange(r, &Change{Action: remove, stage: stage{phase: revokeRules},
-				run: func(ctx context.Context, cl *client.Client) ([]string, error) {
-					return nil, cl.RevokePermission(ctx, ruleToAPI(r))
-				}})
+		c := &Change{Action: remove, stage: stage{phase: revokeRules}}
+		switch {
+		case p.revokesByFlag(r):
+			c.run = func(ctx context.Context, cl *client.Client) ([]string, error) {
+				return nil, cl.RevokePermission(ctx, ruleToAPI(r))
+			}
+		case p.hasDroppedRule(r):
+			c.run = withdrawRule(r, p.have.ruleOrigins[r])
+		default:
+			continue
 		}
+		p.addRuleChange(r, c)
 	}
 	staysAdmin := slices.ContainsFunc(p.have.permissions, func(r auth.Rule) bool {
 		return r.Permission == auth.Admin && !p.revokes(r)
 	})
 	if !staysAdmin {
-		flag := "--revoke-undeclared"
+		cause := "apply"
 		if p.options.prunes("") {
-			flag = "--prune"
+			cause = "--prune"
+		} else if p.options.RevokeUndeclared {
+			cause = "--revoke-undeclared"
 		}
 		p.found.addf(p.files.sections[grants.section],
-			"%s would revoke the admin permission of %q, which this command needs; declare that rule", flag, p.have.principal)
+			"%s would revoke the admin permission of %q, which this command needs; declare that rule", cause, p.have.principal)
 	}
 }
 
@@ -178,6 +196,7 @@ func (p *planner) planQuotas() {
 		if !exists && principal != auth.DefaultQuota {
 			have = p.defaultQuota()
 		}
+		p.refuseOmittedLimits(&have, want)
 		c := &Change{Action: create, Kind: quotas.noun, Name: principal, Differences: quotas.initialSettings(&want.spec),
 			at: want.at, stage: stage{phase: changeQuotas},
 			definition: &call.ChangePolicy{Change: auth.Change{Op: auth.SetQuota, Quota: want.spec}},
@@ -203,6 +222,18 @@ func (p *planner) planQuotas() {
 		remaining.Principal = principal
 		c.addEffects(quotas.effects(&have, &remaining))
 		p.add(c)
+	}
+}
+
+// refuseOmittedLimits keeps a quota that names one limit from lifting the others of the default quota.
+func (p *planner) refuseOmittedLimits(have *auth.Quota, want declared[auth.Quota]) {
+	fallback := p.defaultQuota()
+	for _, f := range quotas.fields {
+		isLimited := func(q *auth.Quota) bool { return f.value.get(q) != f.value.get(&quotas.defaults) }
+		if !want.at.has(f.name) && isLimited(have) && isLimited(&fallback) {
+			p.found.addf(want.at, "the quota of %s omits %s, which the quota * limits to %s; give a value, or 0 for unlimited",
+				want.spec.Principal, f.name, f.value.get(&fallback))
+		}
 	}
 }
 

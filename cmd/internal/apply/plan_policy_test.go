@@ -171,9 +171,10 @@ func TestNamedPrincipalsCanDoExactlyWhatTheFilesSay(t *testing.T) {
 // The state is made up, because only a node of an earlier release stores such principals.
 func TestAWildcardPrincipalIsRefusedUnlessItIsStored(t *testing.T) {
 	stored := &state{
-		caller: caller{isAuthenticated: true, permissions: auth.Rules{{Permission: auth.Admin}}},
-		rules:  []auth.Rule{{Principal: "oidc-group:*", Permission: auth.Monitor}},
-		quotas: map[string]auth.Quota{"oidc:*": {Principal: "oidc:*", Connections: 1}},
+		recordsOrigins: true,
+		caller:         caller{isAuthenticated: true, permissions: auth.Rules{{Permission: auth.Admin}}},
+		rules:          []auth.Rule{{Principal: "oidc-group:*", Permission: auth.Monitor}},
+		quotas:         map[string]auth.Quota{"oidc:*": {Principal: "oidc:*", Connections: 1}},
 	}
 	plan := func(text string) *planner {
 		files, err := load(t, text)
@@ -196,5 +197,17 @@ func TestAWildcardPrincipalIsRefusedUnlessItIsStored(t *testing.T) {
 		"quotas:\n- {principal: 'oidc:*@example.com'}",
 	} {
 		wantError(t, plan(text).found.err(), "a.yaml:2: principal", "principals have no wildcards")
+	}
+}
+
+func TestAnOmittedLimitDoesNotLiftTheDefaultQuota(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	const fallback = "quotas:\n- {principal: '*', connections: 9}\n"
+	_, err := admin.plan(fallback + "- {principal: a, publish-rate: 1MiB}")
+	wantError(t, err, "a.yaml:3: the quota of a omits connections, which the quota * limits to 9")
+	admin.apply(fallback + "- {principal: a, publish-rate: 1MiB, connections: 0}")
+	if dump := admin.dump(); !strings.Contains(dump, "publish-rate: 1MiB\n    connections: 0\n") {
+		t.Errorf("the dump is:\n%s", dump)
 	}
 }

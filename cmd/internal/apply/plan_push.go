@@ -128,7 +128,7 @@ func (p *planner) pushesAfterwards() (refs []string) {
 	}
 	for ref, have := range p.have.subscriptions {
 		_, isDeclared := p.files.subscriptions[ref]
-		if !isDeclared && have.Push.URL != "" && !p.prunesSubscription(ref) {
+		if !isDeclared && have.Push.URL != "" && !p.prunesSubscription(ref) && !p.hasDroppedPush(ref) {
 			refs = append(refs, ref)
 		}
 	}
@@ -217,10 +217,7 @@ func (p *planner) takeOverPush(ref, principal string, isBlocked bool) {
 	req := &tapedeckv1.UpdateSubscriptionRequest{Subscription: ref, Push: want.spec.pushConfig(true)}
 	c := &Change{Action: update, Kind: subscriptions.noun, Name: ref, at: want.at, stage: stage{phase: takeOverPush},
 		Differences: []Difference{{"push principal", principal + " (lacks consume)", p.have.principal}},
-		run: func(ctx context.Context, cl *client.Client) ([]string, error) {
-			resp, err := cl.UpdateSubscription(ctx, req)
-			return resp.GetWarnings(), err
-		}}
+		run:         updateSubscription(req)}
 	if isBlocked {
 		c.addEffects(p.resumesAsCaller(ref))
 	} else {

@@ -135,6 +135,7 @@ func (p *planner) addSubscriptionChange(c *Change, missing auth.Rules) {
 
 func (p *planner) createSubscription(c *Change, want *subscription) {
 	c.Action = create
+	want.pushOrigin = p.pushOrigin(want)
 	c.Differences = subscriptions.initialSettings(want)
 	if want.signed {
 		c.Differences = append(c.Differences, Difference{Field: "push-secret-file", To: signedText(true)})
@@ -172,10 +173,7 @@ func (p *planner) updateSubscription(c *Change, have *subscription, d declared[s
 		c.Losses = append(c.Losses, p.retentionLosses(have)...)
 	}
 	c.definition = want.request()
-	c.run = func(ctx context.Context, cl *client.Client) ([]string, error) {
-		resp, err := cl.UpdateSubscription(ctx, req)
-		return resp.GetWarnings(), err
-	}
+	c.run = updateSubscription(req)
 	p.needDeclaredGroup(c, req.GetDeclaredShareGroup())
 	reroutes := req.Filter != nil || req.MaxDeliveryAttempts != nil || req.DeadLetterTopic != nil ||
 		req.CircuitBreaker != nil

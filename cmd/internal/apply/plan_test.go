@@ -2,7 +2,9 @@ package apply
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -78,6 +80,8 @@ func (u user) planWith(text string, options Options) (*Plan, error) {
 	u.t.Helper()
 	files, err := load(u.t, text)
 	must(u.t, err)
+	// Each text is the files of another team, unless the test names them.
+	options.Name = cmp.Or(options.Name, fmt.Sprintf("%x", sha256.Sum256([]byte(text))))
 	// A dry run is nothing but a plan.
 	defer u.wantOnlyReads()()
 	return NewPlan(u.t.Context(), u.Client, files, options)
@@ -291,7 +295,7 @@ rules: [{principal: team, permissions: manage, resource: team-a.*}, {principal: 
 	team.apply(own+"- {name: team-a.t/old}", "team-a.*")
 	team.apply(own+"- {name: team-a.t/s}", "team-a.*")
 	team.wantNoChanges(team.plan(team.dump(), "team-a.*"))
-	_, err := team.plan("topics: [{name: other, replicas: 1}, {name: team-a.wide}]\nquotas: []")
+	_, err := team.plan("topics: [{name: other, replicas: 1}, {name: team-a.wide, replicas: 3}]\nquotas: []")
 	wantError(t, err, "a.yaml:1: principal \"team\" has no permission on topic other",
 		"a.yaml:1: topic team-a.wide needs 3 nodes", "a.yaml:2: principal \"team\" lacks")
 

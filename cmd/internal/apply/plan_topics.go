@@ -11,6 +11,10 @@ import (
 func (p *planner) planTopics() {
 	for name, want := range p.files.topics {
 		have, exists := p.have.topics[name]
+		// A development cluster of one or two nodes has another default. It never costs an existing topic a replica.
+		if !want.at.has("replicas") && p.have.defaultReplicas == 1 && have.Replicas <= 1 {
+			want.spec.Replicas = 1
+		}
 		switch {
 		case exists:
 			p.updateTopic(&have, want)

@@ -190,6 +190,7 @@ func (u user) definitions() (all []proto.Message) {
 			}
 		}
 		s.SubscriptionId, s.CreateTime = 0, nil
+		delete(s.Labels, model.PushSourceLabel)
 		all = append(all, s)
 	}
 	rules, err := u.ListRules(u.t.Context(), "")

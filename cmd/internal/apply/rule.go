@@ -101,13 +101,17 @@ func grantsOf(rules []auth.Rule) (list []grant) {
 
 func rulesFromAPI(in []*tapedeckv1.Rule) (rules auth.Rules) {
 	for _, r := range in {
-		rules = append(rules, auth.Rule{
-			Principal:  r.GetPrincipal(),
-			Permission: auth.Permission(r.GetPermission()),
-			Resource:   r.GetResource(),
-		})
+		rules = append(rules, ruleFromAPI(r))
 	}
 	return rules
+}
+
+func ruleFromAPI(r *tapedeckv1.Rule) auth.Rule {
+	return auth.Rule{
+		Principal:  r.GetPrincipal(),
+		Permission: auth.Permission(r.GetPermission()),
+		Resource:   r.GetResource(),
+	}
 }
 
 func ruleToAPI(r auth.Rule) *tapedeckv1.Rule {

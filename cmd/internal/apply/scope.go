@@ -7,10 +7,17 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// Options select what a plan deletes. The zero value deletes nothing.
+// Options select what a plan deletes. The zero value only ends the rules and pushes that have left the files.
 type Options struct {
+	// Name identifies the files, in place of their paths.
+	Name string
+	// KeepUndeclared accepts the rules whose origin the cluster does not know, and records that no file has granted them.
+	KeepUndeclared bool
+
 	Prune Scope
 	// PruneExcept has patterns for the topics, subscriptions and resources of rules that Prune leaves alone. A * stands
 	// for any part of one name, and a topic includes its subscriptions.
@@ -23,6 +30,9 @@ var exceptionForm = regexp.MustCompile(`^[\w.:*-]+(/[\w.*-]+)?$`)
 
 // Validate returns an error in the terms of the flags.
 func (o Options) Validate() error {
+	if err := model.ValidateName("--name", o.Name); o.Name != "" && err != nil {
+		return errors.New(err.Message)
+	}
 	if err := o.Prune.validate(); err != nil {
 		return fmt.Errorf("--prune: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/compat"
 )
 
 // state is what the caller can see of a cluster.
@@ -17,6 +18,12 @@ type state struct {
 	subscriptions map[string]subscription
 	rules         []auth.Rule // with quotas, empty unless the caller is an admin
 	quotas        map[string]auth.Quota
+
+	// ruleOrigins has the stored origins of each rule. The empty one stands for a grant without files.
+	ruleOrigins    map[auth.Rule][]string
+	recordsOrigins bool // the cluster version allows it
+	// defaultReplicas is what the node gives a topic without a count. Nodes of 0.7.0 leave it 0.
+	defaultReplicas uint32
 
 	// ids has the ID of each topic and subscription, which changes when a name is used again.
 	ids map[string]uint64
@@ -54,7 +61,14 @@ func readState(ctx context.Context, cl *client.Client) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
+	cluster, err := cl.GetClusterIdentity(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("describe the cluster: %w", err)
+	}
 	s := &state{
+		recordsOrigins:  cluster.GetClusterVersion() >= uint32(compat.V8),
+		defaultReplicas: cluster.GetDefaultReplicas(),
+		ruleOrigins:     map[auth.Rule][]string{},
 		caller: caller{isAuthenticated: me.GetAuthenticationEnabled(), principal: me.GetPrincipal(),
 			permissions: rulesFromAPI(me.GetRules()), groupsOmitted: me.GetGroupsOmitted()},
 		ids:           map[string]uint64{},
@@ -111,11 +125,15 @@ func (s *state) readResources(ctx context.Context, cl *client.Client) error {
 }
 
 func (s *state) readPolicy(ctx context.Context, cl *client.Client) error {
-	allRules, err := cl.ListRules(ctx, "")
+	listed, err := cl.ListRulesWithSources(ctx)
 	if err != nil {
 		return fmt.Errorf("list rules: %w", err)
 	}
-	s.rules = rulesFromAPI(allRules)
+	s.rules = rulesFromAPI(listed.GetRules())
+	for _, record := range listed.GetSources() {
+		r := ruleFromAPI(record.GetRule())
+		s.ruleOrigins[r] = append(s.ruleOrigins[r], record.GetSource())
+	}
 	allQuotas, err := cl.ListQuotas(ctx)
 	if err != nil {
 		return fmt.Errorf("list quotas: %w", err)

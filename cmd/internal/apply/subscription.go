@@ -35,6 +35,9 @@ type subscription struct {
 	// minRetention extends the topic's retention. Only the Pub/Sub API sets it.
 	minRetention time.Duration
 
+	// pushOrigin is the file of a declared subscription, and the stored origin of an existing one's push.
+	pushOrigin string
+
 	// These are known only of an existing push subscription.
 	id            model.SubscriptionID
 	secretDigest  []byte
@@ -218,6 +221,7 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	} else if s.isFromPubSub() {
 		s.creator = "Pub/Sub clients"
 	}
+	s.pushOrigin = in.GetLabels()[model.PushSourceLabel]
 	s.minRetention = in.GetMinRetentionTime().AsDuration()
 	if in.GetExactlyOnceDelivery() {
 		s.ExactlyOnce = model.On
@@ -309,6 +313,7 @@ func (s *subscription) create(ctx context.Context, cl *client.Client) ([]string,
 	}
 	if s.Push.URL != "" {
 		req.Push = s.pushConfig(true)
+		req.PushSource = s.pushOrigin
 	}
 	resp, err := cl.CreateSubscription(ctx, req)
 	return resp.GetWarnings(), err

@@ -24,6 +24,8 @@ type applyCmd struct {
 
 	PruneExcept      []string `help:"${prune_except_help}" placeholder:"PATTERN" sep:"none" env:"-"`
 	RevokeUndeclared bool     `help:"Revoke the undeclared rules of each principal that the files name." env:"-"`
+	KeepUndeclared   bool     `help:"Keep the undeclared rules from before cluster version 8, instead of failing." env:"-"`
+	Name             string   `help:"${apply_name_help}" placeholder:"NAME" env:"-"`
 }
 
 // exitDifferences is the exit code of a dry run that finds differences.
@@ -33,7 +35,8 @@ const exitDifferences = 3
 func (c *applyCmd) Validate() error { return c.options().Validate() }
 
 func (c *applyCmd) options() apply.Options {
-	return apply.Options{Prune: c.Prune, PruneExcept: c.PruneExcept, RevokeUndeclared: c.RevokeUndeclared}
+	return apply.Options{Prune: c.Prune, PruneExcept: c.PruneExcept, RevokeUndeclared: c.RevokeUndeclared,
+		KeepUndeclared: c.KeepUndeclared, Name: c.Name}
 }
 
 // run makes the cluster match the files.
@@ -63,6 +66,12 @@ func (c *applyCmd) run(ctx context.Context, cl *client.Client, p *printer) error
 	}
 	undeclared := listUndeclared(p.std, plan, files)
 	warn(p.std, append(plan.Notes, plan.Denied()...))
+	if len(plan.Changes) == 0 && !c.DryRun {
+		// The cluster may still have to learn that these files declare its rules.
+		if err := plan.Execute(ctx, cl, nil); err != nil {
+			return err
+		}
+	}
 	switch {
 	case len(plan.Changes) > 0:
 	case len(plan.Unmatched) > 0 || undeclared != "":

@@ -16,7 +16,7 @@ func applyFiles(ctx context.Context, std *cli.Stdio, address string, files *appl
 		return err
 	}
 	defer cl.Close()
-	plan, err := apply.NewPlan(ctx, cl, files, apply.Options{})
+	plan, err := apply.NewPlan(ctx, cl, files, apply.Options{Name: "dev", KeepUndeclared: true})
 	if err != nil {
 		return err
 	}

@@ -101,6 +101,13 @@ func describeStart(s model.Start) string {
 	}[s.Kind]
 }
 
+func describeRule(c *auth.Change) string {
+	if c.Source == "" {
+		return c.Rule.String()
+	}
+	return c.Rule.String() + " Source=" + c.Source
+}
+
 func describePolicyChange(c *auth.Change) (action, detail string) {
 	switch c.Op {
 	case auth.CreateToken:
@@ -112,9 +119,9 @@ func describePolicyChange(c *auth.Change) (action, detail string) {
 	case auth.RevokeToken:
 		return "RevokeToken", "ID=" + c.TokenID
 	case auth.GrantPermission:
-		return "GrantPermission", c.Rule.String()
+		return "GrantPermission", describeRule(c)
 	case auth.RevokePermission:
-		return "RevokePermission", c.Rule.String()
+		return "RevokePermission", describeRule(c)
 	case auth.DeleteQuota:
 		return "DeleteQuota", "Principal=" + c.Quota.Principal
 	}

@@ -189,7 +189,11 @@ func (n admin) UpdateSubscription(
 	if failure != nil {
 		return nil, n.WireError(failure)
 	}
-	version, err := n.change(ctx, c)
+	var update call.Request = c
+	if req.PushSource != nil {
+		update = &call.WithOptions{Request: c, Options: pushSourceOptions(req.GetPushSource())}
+	}
+	version, err := n.change(ctx, update)
 	if err != nil {
 		return nil, err
 	}

@@ -117,16 +117,16 @@ func (s authService) RevokeToken(
 func (s authService) GrantPermission(
 	ctx context.Context, req *tapedeckv1.GrantPermissionRequest,
 ) (*tapedeckv1.GrantPermissionResponse, error) {
-	rule := toRule(req.GetRule())
-	return &tapedeckv1.GrantPermissionResponse{}, s.change(ctx, auth.Change{Op: auth.GrantPermission, Rule: rule})
+	grant := auth.Change{Op: auth.GrantPermission, Rule: toRule(req.GetRule()), Source: req.GetSource()}
+	return &tapedeckv1.GrantPermissionResponse{}, s.change(ctx, grant)
 }
 
 // RevokePermission implements AuthService.
 func (s authService) RevokePermission(
 	ctx context.Context, req *tapedeckv1.RevokePermissionRequest,
 ) (*tapedeckv1.RevokePermissionResponse, error) {
-	rule := toRule(req.GetRule())
-	return &tapedeckv1.RevokePermissionResponse{}, s.change(ctx, auth.Change{Op: auth.RevokePermission, Rule: rule})
+	revocation := auth.Change{Op: auth.RevokePermission, Rule: toRule(req.GetRule()), Source: req.GetSource()}
+	return &tapedeckv1.RevokePermissionResponse{}, s.change(ctx, revocation)
 }
 
 // ListRules implements AuthService.
@@ -141,6 +141,11 @@ func (s authService) ListRules(
 	for _, v := range policy.Rules {
 		if req.GetPrincipal() == "" || req.GetPrincipal() == v.Principal {
 			out.Rules = append(out.Rules, fromRule(v))
+		}
+	}
+	for _, v := range policy.Sources {
+		if req.GetPrincipal() == "" || req.GetPrincipal() == v.Rule.Principal {
+			out.Sources = append(out.Sources, &tapedeckv1.RuleSource{Rule: fromRule(v.Rule), Source: v.Source})
 		}
 	}
 	return out, nil

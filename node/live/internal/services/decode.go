@@ -283,6 +283,9 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 	if err := refuseNoName(s.PubSubName, s.DeclaredGroup); err != nil {
 		return nil, err
 	}
+	if source := req.GetPushSource(); source != "" {
+		c.Options = new(pushSourceOptions(source))
+	}
 	if req.GetCircuitBreaker() {
 		s.CircuitBreaker = model.On
 	}
@@ -383,4 +386,12 @@ func toUpdateSubscription(req *tapedeckv1.UpdateSubscriptionRequest) (*call.Upda
 		s.Push, err = toPush(req.GetPush())
 	}
 	return c, err
+}
+
+// pushSourceOptions stores the source of a push, or removes it if source is empty.
+func pushSourceOptions(source string) call.Options {
+	if source == "" {
+		return call.Options{RemoveLabels: []string{model.PushSourceLabel}}
+	}
+	return call.Options{Labels: model.Labels{{Key: model.PushSourceLabel, Value: source}}}
 }

@@ -26,6 +26,7 @@ func (d *Dispatcher) identify(ctx context.Context) (*tapedeckv1.GetClusterRespon
 	})
 	switch {
 	case done:
+		view.DefaultReplicas = d.defaultReplicas(view)
 		return view, nil
 	case ctx.Err() != nil:
 		return nil, d.WireError(model.Errorf(model.DeadlineExceeded, "node %s did not respond in time", d.Engine.ID()))
@@ -33,10 +34,18 @@ func (d *Dispatcher) identify(ctx context.Context) (*tapedeckv1.GetClusterRespon
 	return nil, d.WireError(engine.StoppingError())
 }
 
+func (d *Dispatcher) defaultReplicas(view *tapedeckv1.GetClusterResponse) uint32 {
+	if d.AllowSingleReplica && len(view.GetNodes()) < model.DefaultReplicas {
+		return 1
+	}
+	return model.DefaultReplicas
+}
+
 // forClients adds the cluster id and the advertised addresses to a view.
 func (d *Dispatcher) forClients(ctx context.Context, view *tapedeckv1.GetClusterResponse,
 ) *tapedeckv1.GetClusterResponse {
 	view.ClusterId = d.Engine.ClusterID(ctx)
+	view.DefaultReplicas = d.defaultReplicas(view)
 	for _, node := range view.GetNodes() {
 		node.PeerAddress = node.GetAddress()
 		if address := d.Directory.Net.Advertised(model.NodeID(node.GetId())); address != "" {

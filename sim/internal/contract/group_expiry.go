@@ -17,7 +17,7 @@ const (
 )
 
 // groupExpiry ages groups through restarts. Each has offsets of the topics t and old, or a subscription on t.
-// What is in use must stay for ever, and the rest for 30 days.
+// Subscriptions and what is in use must stay for ever, and the rest for 30 days.
 func groupExpiry(c *cluster) {
 	const day = 24 * time.Hour
 	c.options.Harm.MixedSettings = 0
@@ -36,6 +36,8 @@ func groupExpiry(c *cluster) {
 		c.must(&call.BindShareGroup{GroupRef: call.GroupRef{Group: name}, Topic: "t", Create: true})
 	}
 	c.visitShareGroup("abandoned")
+	c.admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{RetentionTime: model.RetentionForever}})
+	jobs := c.publish(5)
 
 	pass := func(d time.Duration) {
 		c.advanceClocks(d)
@@ -50,15 +52,14 @@ func groupExpiry(c *cluster) {
 	for _, name := range readers {
 		c.equal("the topics of "+name+" on day 29", c.committedTopics(name), []string{"old", "t"})
 	}
-	c.equal("the groups on day 29", c.groupNames(),
-		[]string{"abandoned", "alone", "classic", "consumer", "declared", "native"})
+	groups := []string{"abandoned", "alone", "classic", "consumer", "declared", "native"}
+	c.equal("the groups on day 29", c.groupNames(), groups)
 
 	pass(random.Pick(c.rand, day, 25*day))
 	for _, name := range readers {
 		c.equal("the topics of "+name+" after day 30", c.committedTopics(name), []string{"t"})
 	}
-	c.equal("the groups after day 30", c.groupNames(), []string{"alone", "classic", "consumer", "declared", "native"})
-	c.refused(model.NotFound, &call.GetSubscription{Subscription: "t/abandoned"})
+	c.equal("the groups after day 30", c.groupNames(), groups)
 
 	c.advanceClocks(300 * day)
 	c.wait(expiryDelay)
@@ -66,6 +67,7 @@ func groupExpiry(c *cluster) {
 		c.equal("the topics of "+name+" after a year", c.committedTopics(name), []string{"t"})
 	}
 	c.must(&call.GetSubscription{Subscription: "t/declared"})
+	c.equal("the jobs of a share group that was away for a year", len(c.member("t/abandoned").pullAll()), len(jobs))
 }
 
 func (c *cluster) commitTo(group string, topics ...string) {

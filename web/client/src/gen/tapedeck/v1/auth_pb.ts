@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/auth.proto.
  */
 export const file_tapedeck_v1_auth: GenFile = /*@__PURE__*/
-  fileDesc("ChZ0YXBlZGVjay92MS9hdXRoLnByb3RvEgt0YXBlZGVjay52MSJYCgRSdWxlEhEKCXByaW5jaXBhbBgBIAEoCRIrCgpwZXJtaXNzaW9uGAIgASgOMhcudGFwZWRlY2sudjEuUGVybWlzc2lvbhIQCghyZXNvdXJjZRgDIAEoCSKuAQoFVG9rZW4SCgoCaWQYASABKAkSEQoJcHJpbmNpcGFsGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEg8KB2NyZWF0b3IYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJzCgVRdW90YRIRCglwcmluY2lwYWwYASABKAkSIAoYcHVibGlzaF9ieXRlc19wZXJfc2Vjb25kGAIgASgEEiAKGGNvbnN1bWVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoBBITCgtjb25uZWN0aW9ucxgEIAEoDSIPCg1XaG9BbUlSZXF1ZXN0IoICCg5XaG9BbUlSZXNwb25zZRIeChZhdXRoZW50aWNhdGlvbl9lbmFibGVkGAEgASgIEhEKCXByaW5jaXBhbBgCIAEoCRINCgVhZG1pbhgDIAEoCBIvCgtleHBpcmVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIAoFcnVsZXMYBSADKAsyES50YXBlZGVjay52MS5SdWxlEiEKBXF1b3RhGAYgASgLMhIudGFwZWRlY2sudjEuUXVvdGESEAoIdG9rZW5faWQYByABKAkSDgoGZ3JvdXBzGAggAygJEhYKDmdyb3Vwc19vbWl0dGVkGAkgASgIIncKEkNyZWF0ZVRva2VuUmVxdWVzdBIRCglwcmluY2lwYWwYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSJgoDdHRsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCW5vX2V4cGlyeRgEIAEoCCJIChNDcmVhdGVUb2tlblJlc3BvbnNlEiEKBXRva2VuGAEgASgLMhIudGFwZWRlY2sudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIiYKEUxpc3RUb2tlbnNSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSI4ChJMaXN0VG9rZW5zUmVzcG9uc2USIgoGdG9rZW5zGAEgAygLMhIudGFwZWRlY2sudjEuVG9rZW4iIAoSUmV2b2tlVG9rZW5SZXF1ZXN0EgoKAmlkGAEgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UiOQoWR3JhbnRQZXJtaXNzaW9uUmVxdWVzdBIfCgRydWxlGAEgASgLMhEudGFwZWRlY2sudjEuUnVsZSIZChdHcmFudFBlcm1pc3Npb25SZXNwb25zZSI6ChdSZXZva2VQZXJtaXNzaW9uUmVxdWVzdBIfCgRydWxlGAEgASgLMhEudGFwZWRlY2sudjEuUnVsZSIaChhSZXZva2VQZXJtaXNzaW9uUmVzcG9uc2UiJQoQTGlzdFJ1bGVzUmVxdWVzdBIRCglwcmluY2lwYWwYASABKAkiNQoRTGlzdFJ1bGVzUmVzcG9uc2USIAoFcnVsZXMYASADKAsyES50YXBlZGVjay52MS5SdWxlIjQKD1NldFF1b3RhUmVxdWVzdBIhCgVxdW90YRgBIAEoCzISLnRhcGVkZWNrLnYxLlF1b3RhIhIKEFNldFF1b3RhUmVzcG9uc2UiJwoSRGVsZXRlUXVvdGFSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSIVChNEZWxldGVRdW90YVJlc3BvbnNlIhMKEUxpc3RRdW90YXNSZXF1ZXN0IjgKEkxpc3RRdW90YXNSZXNwb25zZRIiCgZxdW90YXMYASADKAsyEi50YXBlZGVjay52MS5RdW90YSr6AwoKUGVybWlzc2lvbhIaChZQRVJNSVNTSU9OX1VOU1BFQ0lGSUVEEAASFgoSUEVSTUlTU0lPTl9QVUJMSVNIEAESFgoSUEVSTUlTU0lPTl9DT05TVU1FEAISFQoRUEVSTUlTU0lPTl9NQU5BR0UQAxIWChJQRVJNSVNTSU9OX01PTklUT1IQBBIUChBQRVJNSVNTSU9OX0FETUlOEAUSGAoUUEVSTUlTU0lPTl9LQUZLQV9BTEwQZhIZChVQRVJNSVNTSU9OX0tBRktBX1JFQUQQZxIaChZQRVJNSVNTSU9OX0tBRktBX1dSSVRFEGgSGwoXUEVSTUlTU0lPTl9LQUZLQV9DUkVBVEUQaRIbChdQRVJNSVNTSU9OX0tBRktBX0RFTEVURRBqEhoKFlBFUk1JU1NJT05fS0FGS0FfQUxURVIQaxIdChlQRVJNSVNTSU9OX0tBRktBX0RFU0NSSUJFEGwSIwofUEVSTUlTU0lPTl9LQUZLQV9DTFVTVEVSX0FDVElPThBtEiUKIVBFUk1JU1NJT05fS0FGS0FfREVTQ1JJQkVfQ09ORklHUxBuEiIKHlBFUk1JU1NJT05fS0FGS0FfQUxURVJfQ09ORklHUxBvEiUKIVBFUk1JU1NJT05fS0FGS0FfSURFTVBPVEVOVF9XUklURRBwMrgGCgtBdXRoU2VydmljZRJBCgZXaG9BbUkSGi50YXBlZGVjay52MS5XaG9BbUlSZXF1ZXN0GhsudGFwZWRlY2sudjEuV2hvQW1JUmVzcG9uc2USUAoLQ3JlYXRlVG9rZW4SHy50YXBlZGVjay52MS5DcmVhdGVUb2tlblJlcXVlc3QaIC50YXBlZGVjay52MS5DcmVhdGVUb2tlblJlc3BvbnNlEk0KCkxpc3RUb2tlbnMSHi50YXBlZGVjay52MS5MaXN0VG9rZW5zUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RUb2tlbnNSZXNwb25zZRJQCgtSZXZva2VUb2tlbhIfLnRhcGVkZWNrLnYxLlJldm9rZVRva2VuUmVxdWVzdBogLnRhcGVkZWNrLnYxLlJldm9rZVRva2VuUmVzcG9uc2USXAoPR3JhbnRQZXJtaXNzaW9uEiMudGFwZWRlY2sudjEuR3JhbnRQZXJtaXNzaW9uUmVxdWVzdBokLnRhcGVkZWNrLnYxLkdyYW50UGVybWlzc2lvblJlc3BvbnNlEl8KEFJldm9rZVBlcm1pc3Npb24SJC50YXBlZGVjay52MS5SZXZva2VQZXJtaXNzaW9uUmVxdWVzdBolLnRhcGVkZWNrLnYxLlJldm9rZVBlcm1pc3Npb25SZXNwb25zZRJKCglMaXN0UnVsZXMSHS50YXBlZGVjay52MS5MaXN0UnVsZXNSZXF1ZXN0Gh4udGFwZWRlY2sudjEuTGlzdFJ1bGVzUmVzcG9uc2USRwoIU2V0UXVvdGESHC50YXBlZGVjay52MS5TZXRRdW90YVJlcXVlc3QaHS50YXBlZGVjay52MS5TZXRRdW90YVJlc3BvbnNlElAKC0RlbGV0ZVF1b3RhEh8udGFwZWRlY2sudjEuRGVsZXRlUXVvdGFSZXF1ZXN0GiAudGFwZWRlY2sudjEuRGVsZXRlUXVvdGFSZXNwb25zZRJNCgpMaXN0UXVvdGFzEh4udGFwZWRlY2sudjEuTGlzdFF1b3Rhc1JlcXVlc3QaHy50YXBlZGVjay52MS5MaXN0UXVvdGFzUmVzcG9uc2VCA1oBLWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZ0YXBlZGVjay92MS9hdXRoLnByb3RvEgt0YXBlZGVjay52MSJYCgRSdWxlEhEKCXByaW5jaXBhbBgBIAEoCRIrCgpwZXJtaXNzaW9uGAIgASgOMhcudGFwZWRlY2sudjEuUGVybWlzc2lvbhIQCghyZXNvdXJjZRgDIAEoCSI9CgpSdWxlU291cmNlEh8KBHJ1bGUYASABKAsyES50YXBlZGVjay52MS5SdWxlEg4KBnNvdXJjZRgCIAEoCSKuAQoFVG9rZW4SCgoCaWQYASABKAkSEQoJcHJpbmNpcGFsGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEg8KB2NyZWF0b3IYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJzCgVRdW90YRIRCglwcmluY2lwYWwYASABKAkSIAoYcHVibGlzaF9ieXRlc19wZXJfc2Vjb25kGAIgASgEEiAKGGNvbnN1bWVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoBBITCgtjb25uZWN0aW9ucxgEIAEoDSIPCg1XaG9BbUlSZXF1ZXN0IoICCg5XaG9BbUlSZXNwb25zZRIeChZhdXRoZW50aWNhdGlvbl9lbmFibGVkGAEgASgIEhEKCXByaW5jaXBhbBgCIAEoCRINCgVhZG1pbhgDIAEoCBIvCgtleHBpcmVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIAoFcnVsZXMYBSADKAsyES50YXBlZGVjay52MS5SdWxlEiEKBXF1b3RhGAYgASgLMhIudGFwZWRlY2sudjEuUXVvdGESEAoIdG9rZW5faWQYByABKAkSDgoGZ3JvdXBzGAggAygJEhYKDmdyb3Vwc19vbWl0dGVkGAkgASgIIncKEkNyZWF0ZVRva2VuUmVxdWVzdBIRCglwcmluY2lwYWwYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSJgoDdHRsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCW5vX2V4cGlyeRgEIAEoCCJIChNDcmVhdGVUb2tlblJlc3BvbnNlEiEKBXRva2VuGAEgASgLMhIudGFwZWRlY2sudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIiYKEUxpc3RUb2tlbnNSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSI4ChJMaXN0VG9rZW5zUmVzcG9uc2USIgoGdG9rZW5zGAEgAygLMhIudGFwZWRlY2sudjEuVG9rZW4iIAoSUmV2b2tlVG9rZW5SZXF1ZXN0EgoKAmlkGAEgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UiSQoWR3JhbnRQZXJtaXNzaW9uUmVxdWVzdBIfCgRydWxlGAEgASgLMhEudGFwZWRlY2sudjEuUnVsZRIOCgZzb3VyY2UYAiABKAkiGQoXR3JhbnRQZXJtaXNzaW9uUmVzcG9uc2UiSgoXUmV2b2tlUGVybWlzc2lvblJlcXVlc3QSHwoEcnVsZRgBIAEoCzIRLnRhcGVkZWNrLnYxLlJ1bGUSDgoGc291cmNlGAIgASgJIhoKGFJldm9rZVBlcm1pc3Npb25SZXNwb25zZSIlChBMaXN0UnVsZXNSZXF1ZXN0EhEKCXByaW5jaXBhbBgBIAEoCSJfChFMaXN0UnVsZXNSZXNwb25zZRIgCgVydWxlcxgBIAMoCzIRLnRhcGVkZWNrLnYxLlJ1bGUSKAoHc291cmNlcxgCIAMoCzIXLnRhcGVkZWNrLnYxLlJ1bGVTb3VyY2UiNAoPU2V0UXVvdGFSZXF1ZXN0EiEKBXF1b3RhGAEgASgLMhIudGFwZWRlY2sudjEuUXVvdGEiEgoQU2V0UXVvdGFSZXNwb25zZSInChJEZWxldGVRdW90YVJlcXVlc3QSEQoJcHJpbmNpcGFsGAEgASgJIhUKE0RlbGV0ZVF1b3RhUmVzcG9uc2UiEwoRTGlzdFF1b3Rhc1JlcXVlc3QiOAoSTGlzdFF1b3Rhc1Jlc3BvbnNlEiIKBnF1b3RhcxgBIAMoCzISLnRhcGVkZWNrLnYxLlF1b3RhKvoDCgpQZXJtaXNzaW9uEhoKFlBFUk1JU1NJT05fVU5TUEVDSUZJRUQQABIWChJQRVJNSVNTSU9OX1BVQkxJU0gQARIWChJQRVJNSVNTSU9OX0NPTlNVTUUQAhIVChFQRVJNSVNTSU9OX01BTkFHRRADEhYKElBFUk1JU1NJT05fTU9OSVRPUhAEEhQKEFBFUk1JU1NJT05fQURNSU4QBRIYChRQRVJNSVNTSU9OX0tBRktBX0FMTBBmEhkKFVBFUk1JU1NJT05fS0FGS0FfUkVBRBBnEhoKFlBFUk1JU1NJT05fS0FGS0FfV1JJVEUQaBIbChdQRVJNSVNTSU9OX0tBRktBX0NSRUFURRBpEhsKF1BFUk1JU1NJT05fS0FGS0FfREVMRVRFEGoSGgoWUEVSTUlTU0lPTl9LQUZLQV9BTFRFUhBrEh0KGVBFUk1JU1NJT05fS0FGS0FfREVTQ1JJQkUQbBIjCh9QRVJNSVNTSU9OX0tBRktBX0NMVVNURVJfQUNUSU9OEG0SJQohUEVSTUlTU0lPTl9LQUZLQV9ERVNDUklCRV9DT05GSUdTEG4SIgoeUEVSTUlTU0lPTl9LQUZLQV9BTFRFUl9DT05GSUdTEG8SJQohUEVSTUlTU0lPTl9LQUZLQV9JREVNUE9URU5UX1dSSVRFEHAyuAYKC0F1dGhTZXJ2aWNlEkEKBldob0FtSRIaLnRhcGVkZWNrLnYxLldob0FtSVJlcXVlc3QaGy50YXBlZGVjay52MS5XaG9BbUlSZXNwb25zZRJQCgtDcmVhdGVUb2tlbhIfLnRhcGVkZWNrLnYxLkNyZWF0ZVRva2VuUmVxdWVzdBogLnRhcGVkZWNrLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2USTQoKTGlzdFRva2VucxIeLnRhcGVkZWNrLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh8udGFwZWRlY2sudjEuTGlzdFRva2Vuc1Jlc3BvbnNlElAKC1Jldm9rZVRva2VuEh8udGFwZWRlY2sudjEuUmV2b2tlVG9rZW5SZXF1ZXN0GiAudGFwZWRlY2sudjEuUmV2b2tlVG9rZW5SZXNwb25zZRJcCg9HcmFudFBlcm1pc3Npb24SIy50YXBlZGVjay52MS5HcmFudFBlcm1pc3Npb25SZXF1ZXN0GiQudGFwZWRlY2sudjEuR3JhbnRQZXJtaXNzaW9uUmVzcG9uc2USXwoQUmV2b2tlUGVybWlzc2lvbhIkLnRhcGVkZWNrLnYxLlJldm9rZVBlcm1pc3Npb25SZXF1ZXN0GiUudGFwZWRlY2sudjEuUmV2b2tlUGVybWlzc2lvblJlc3BvbnNlEkoKCUxpc3RSdWxlcxIdLnRhcGVkZWNrLnYxLkxpc3RSdWxlc1JlcXVlc3QaHi50YXBlZGVjay52MS5MaXN0UnVsZXNSZXNwb25zZRJHCghTZXRRdW90YRIcLnRhcGVkZWNrLnYxLlNldFF1b3RhUmVxdWVzdBodLnRhcGVkZWNrLnYxLlNldFF1b3RhUmVzcG9uc2USUAoLRGVsZXRlUXVvdGESHy50YXBlZGVjay52MS5EZWxldGVRdW90YVJlcXVlc3QaIC50YXBlZGVjay52MS5EZWxldGVRdW90YVJlc3BvbnNlEk0KCkxpc3RRdW90YXMSHi50YXBlZGVjay52MS5MaXN0UXVvdGFzUmVxdWVzdBofLnRhcGVkZWNrLnYxLkxpc3RRdW90YXNSZXNwb25zZUIDWgEtYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Rule gives a principal a permission.
@@ -51,6 +51,32 @@ export type Rule = Message<"tapedeck.v1.Rule"> & {
  */
 export const RuleSchema: GenMessage<Rule> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_auth, 0);
+
+/**
+ * RuleSource records where a rule comes from. A rule can have several sources.
+ *
+ * @generated from message tapedeck.v1.RuleSource
+ */
+export type RuleSource = Message<"tapedeck.v1.RuleSource"> & {
+  /**
+   * @generated from field: tapedeck.v1.Rule rule = 1;
+   */
+  rule?: Rule | undefined;
+
+  /**
+   * The files of tapedeck apply that declare the rule. Empty if it was granted without a source.
+   *
+   * @generated from field: string source = 2;
+   */
+  source: string;
+};
+
+/**
+ * Describes the message tapedeck.v1.RuleSource.
+ * Use `create(RuleSourceSchema)` to create a new message.
+ */
+export const RuleSourceSchema: GenMessage<RuleSource> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_auth, 1);
 
 /**
  * @generated from message tapedeck.v1.Token
@@ -96,7 +122,7 @@ export type Token = Message<"tapedeck.v1.Token"> & {
  * Use `create(TokenSchema)` to create a new message.
  */
 export const TokenSchema: GenMessage<Token> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 1);
+  messageDesc(file_tapedeck_v1_auth, 2);
 
 /**
  * Quota limits a principal on each node. 0 means unlimited. Bytes count before compression.
@@ -132,7 +158,7 @@ export type Quota = Message<"tapedeck.v1.Quota"> & {
  * Use `create(QuotaSchema)` to create a new message.
  */
 export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 2);
+  messageDesc(file_tapedeck_v1_auth, 3);
 
 /**
  * @generated from message tapedeck.v1.WhoAmIRequest
@@ -145,7 +171,7 @@ export type WhoAmIRequest = Message<"tapedeck.v1.WhoAmIRequest"> & {
  * Use `create(WhoAmIRequestSchema)` to create a new message.
  */
 export const WhoAmIRequestSchema: GenMessage<WhoAmIRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 3);
+  messageDesc(file_tapedeck_v1_auth, 4);
 
 /**
  * @generated from message tapedeck.v1.WhoAmIResponse
@@ -214,7 +240,7 @@ export type WhoAmIResponse = Message<"tapedeck.v1.WhoAmIResponse"> & {
  * Use `create(WhoAmIResponseSchema)` to create a new message.
  */
 export const WhoAmIResponseSchema: GenMessage<WhoAmIResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 4);
+  messageDesc(file_tapedeck_v1_auth, 5);
 
 /**
  * @generated from message tapedeck.v1.CreateTokenRequest
@@ -250,7 +276,7 @@ export type CreateTokenRequest = Message<"tapedeck.v1.CreateTokenRequest"> & {
  * Use `create(CreateTokenRequestSchema)` to create a new message.
  */
 export const CreateTokenRequestSchema: GenMessage<CreateTokenRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 5);
+  messageDesc(file_tapedeck_v1_auth, 6);
 
 /**
  * @generated from message tapedeck.v1.CreateTokenResponse
@@ -274,7 +300,7 @@ export type CreateTokenResponse = Message<"tapedeck.v1.CreateTokenResponse"> & {
  * Use `create(CreateTokenResponseSchema)` to create a new message.
  */
 export const CreateTokenResponseSchema: GenMessage<CreateTokenResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 6);
+  messageDesc(file_tapedeck_v1_auth, 7);
 
 /**
  * @generated from message tapedeck.v1.ListTokensRequest
@@ -293,7 +319,7 @@ export type ListTokensRequest = Message<"tapedeck.v1.ListTokensRequest"> & {
  * Use `create(ListTokensRequestSchema)` to create a new message.
  */
 export const ListTokensRequestSchema: GenMessage<ListTokensRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 7);
+  messageDesc(file_tapedeck_v1_auth, 8);
 
 /**
  * @generated from message tapedeck.v1.ListTokensResponse
@@ -310,7 +336,7 @@ export type ListTokensResponse = Message<"tapedeck.v1.ListTokensResponse"> & {
  * Use `create(ListTokensResponseSchema)` to create a new message.
  */
 export const ListTokensResponseSchema: GenMessage<ListTokensResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 8);
+  messageDesc(file_tapedeck_v1_auth, 9);
 
 /**
  * @generated from message tapedeck.v1.RevokeTokenRequest
@@ -327,7 +353,7 @@ export type RevokeTokenRequest = Message<"tapedeck.v1.RevokeTokenRequest"> & {
  * Use `create(RevokeTokenRequestSchema)` to create a new message.
  */
 export const RevokeTokenRequestSchema: GenMessage<RevokeTokenRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 9);
+  messageDesc(file_tapedeck_v1_auth, 10);
 
 /**
  * @generated from message tapedeck.v1.RevokeTokenResponse
@@ -340,7 +366,7 @@ export type RevokeTokenResponse = Message<"tapedeck.v1.RevokeTokenResponse"> & {
  * Use `create(RevokeTokenResponseSchema)` to create a new message.
  */
 export const RevokeTokenResponseSchema: GenMessage<RevokeTokenResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 10);
+  messageDesc(file_tapedeck_v1_auth, 11);
 
 /**
  * @generated from message tapedeck.v1.GrantPermissionRequest
@@ -350,6 +376,13 @@ export type GrantPermissionRequest = Message<"tapedeck.v1.GrantPermissionRequest
    * @generated from field: tapedeck.v1.Rule rule = 1;
    */
   rule?: Rule | undefined;
+
+  /**
+   * If set, the cluster records that this source declares the rule; see RuleSource. Needs cluster version 8.
+   *
+   * @generated from field: string source = 2;
+   */
+  source: string;
 };
 
 /**
@@ -357,7 +390,7 @@ export type GrantPermissionRequest = Message<"tapedeck.v1.GrantPermissionRequest
  * Use `create(GrantPermissionRequestSchema)` to create a new message.
  */
 export const GrantPermissionRequestSchema: GenMessage<GrantPermissionRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 11);
+  messageDesc(file_tapedeck_v1_auth, 12);
 
 /**
  * @generated from message tapedeck.v1.GrantPermissionResponse
@@ -370,7 +403,7 @@ export type GrantPermissionResponse = Message<"tapedeck.v1.GrantPermissionRespon
  * Use `create(GrantPermissionResponseSchema)` to create a new message.
  */
 export const GrantPermissionResponseSchema: GenMessage<GrantPermissionResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 12);
+  messageDesc(file_tapedeck_v1_auth, 13);
 
 /**
  * @generated from message tapedeck.v1.RevokePermissionRequest
@@ -380,6 +413,13 @@ export type RevokePermissionRequest = Message<"tapedeck.v1.RevokePermissionReque
    * @generated from field: tapedeck.v1.Rule rule = 1;
    */
   rule?: Rule | undefined;
+
+  /**
+   * If set, only this source stops declaring the rule, which stays while another does. Needs cluster version 8.
+   *
+   * @generated from field: string source = 2;
+   */
+  source: string;
 };
 
 /**
@@ -387,7 +427,7 @@ export type RevokePermissionRequest = Message<"tapedeck.v1.RevokePermissionReque
  * Use `create(RevokePermissionRequestSchema)` to create a new message.
  */
 export const RevokePermissionRequestSchema: GenMessage<RevokePermissionRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 13);
+  messageDesc(file_tapedeck_v1_auth, 14);
 
 /**
  * @generated from message tapedeck.v1.RevokePermissionResponse
@@ -400,7 +440,7 @@ export type RevokePermissionResponse = Message<"tapedeck.v1.RevokePermissionResp
  * Use `create(RevokePermissionResponseSchema)` to create a new message.
  */
 export const RevokePermissionResponseSchema: GenMessage<RevokePermissionResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 14);
+  messageDesc(file_tapedeck_v1_auth, 15);
 
 /**
  * @generated from message tapedeck.v1.ListRulesRequest
@@ -419,7 +459,7 @@ export type ListRulesRequest = Message<"tapedeck.v1.ListRulesRequest"> & {
  * Use `create(ListRulesRequestSchema)` to create a new message.
  */
 export const ListRulesRequestSchema: GenMessage<ListRulesRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 15);
+  messageDesc(file_tapedeck_v1_auth, 16);
 
 /**
  * @generated from message tapedeck.v1.ListRulesResponse
@@ -429,6 +469,13 @@ export type ListRulesResponse = Message<"tapedeck.v1.ListRulesResponse"> & {
    * @generated from field: repeated tapedeck.v1.Rule rules = 1;
    */
   rules: Rule[];
+
+  /**
+   * A rule from before cluster version 8 has no source until it is granted again.
+   *
+   * @generated from field: repeated tapedeck.v1.RuleSource sources = 2;
+   */
+  sources: RuleSource[];
 };
 
 /**
@@ -436,7 +483,7 @@ export type ListRulesResponse = Message<"tapedeck.v1.ListRulesResponse"> & {
  * Use `create(ListRulesResponseSchema)` to create a new message.
  */
 export const ListRulesResponseSchema: GenMessage<ListRulesResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 16);
+  messageDesc(file_tapedeck_v1_auth, 17);
 
 /**
  * @generated from message tapedeck.v1.SetQuotaRequest
@@ -453,7 +500,7 @@ export type SetQuotaRequest = Message<"tapedeck.v1.SetQuotaRequest"> & {
  * Use `create(SetQuotaRequestSchema)` to create a new message.
  */
 export const SetQuotaRequestSchema: GenMessage<SetQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 17);
+  messageDesc(file_tapedeck_v1_auth, 18);
 
 /**
  * @generated from message tapedeck.v1.SetQuotaResponse
@@ -466,7 +513,7 @@ export type SetQuotaResponse = Message<"tapedeck.v1.SetQuotaResponse"> & {
  * Use `create(SetQuotaResponseSchema)` to create a new message.
  */
 export const SetQuotaResponseSchema: GenMessage<SetQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 18);
+  messageDesc(file_tapedeck_v1_auth, 19);
 
 /**
  * @generated from message tapedeck.v1.DeleteQuotaRequest
@@ -483,7 +530,7 @@ export type DeleteQuotaRequest = Message<"tapedeck.v1.DeleteQuotaRequest"> & {
  * Use `create(DeleteQuotaRequestSchema)` to create a new message.
  */
 export const DeleteQuotaRequestSchema: GenMessage<DeleteQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 19);
+  messageDesc(file_tapedeck_v1_auth, 20);
 
 /**
  * @generated from message tapedeck.v1.DeleteQuotaResponse
@@ -496,7 +543,7 @@ export type DeleteQuotaResponse = Message<"tapedeck.v1.DeleteQuotaResponse"> & {
  * Use `create(DeleteQuotaResponseSchema)` to create a new message.
  */
 export const DeleteQuotaResponseSchema: GenMessage<DeleteQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 20);
+  messageDesc(file_tapedeck_v1_auth, 21);
 
 /**
  * @generated from message tapedeck.v1.ListQuotasRequest
@@ -509,7 +556,7 @@ export type ListQuotasRequest = Message<"tapedeck.v1.ListQuotasRequest"> & {
  * Use `create(ListQuotasRequestSchema)` to create a new message.
  */
 export const ListQuotasRequestSchema: GenMessage<ListQuotasRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 21);
+  messageDesc(file_tapedeck_v1_auth, 22);
 
 /**
  * @generated from message tapedeck.v1.ListQuotasResponse
@@ -526,7 +573,7 @@ export type ListQuotasResponse = Message<"tapedeck.v1.ListQuotasResponse"> & {
  * Use `create(ListQuotasResponseSchema)` to create a new message.
  */
 export const ListQuotasResponseSchema: GenMessage<ListQuotasResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_auth, 22);
+  messageDesc(file_tapedeck_v1_auth, 23);
 
 /**
  * @generated from enum tapedeck.v1.Permission

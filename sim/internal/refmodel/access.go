@@ -234,6 +234,9 @@ func (s *step) changePolicy(c *auth.Change) {
 	revoked := func(h auth.Hash) bool { return h.ID() == c.TokenID }
 	s.refuseIf(c.Op == auth.RevokeToken && !slices.ContainsFunc(s.tokens, revoked) ||
 		c.Op == auth.RevokePermission && !slices.Contains(s.rules, c.Rule), model.NotFound)
+	declaration := auth.RuleSource{Rule: c.Rule, Source: c.Source}
+	isWithdrawal := c.Op == auth.RevokePermission && c.Source != ""
+	s.refuseIf(isWithdrawal && !slices.Contains(s.declarations, declaration), model.NotFound)
 	if s.refused() {
 		return
 	}
@@ -244,7 +247,16 @@ func (s *step) changePolicy(c *auth.Change) {
 		s.tokens = slices.DeleteFunc(slices.Clone(s.tokens), revoked)
 	case auth.GrantPermission:
 		s.rules = append(slices.Clip(s.rules), c.Rule)
+		if c.Source != "" {
+			s.declarations = append(slices.Clip(s.declarations), declaration)
+		}
 	case auth.RevokePermission:
+		s.declarations = slices.DeleteFunc(slices.Clone(s.declarations), func(d auth.RuleSource) bool {
+			return d == declaration || (d.Rule == c.Rule && !isWithdrawal)
+		})
+		if slices.ContainsFunc(s.declarations, func(d auth.RuleSource) bool { return d.Rule == c.Rule }) {
+			return
+		}
 		s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r auth.Rule) bool { return r == c.Rule })
 	default: // quotas are not modeled
 	}

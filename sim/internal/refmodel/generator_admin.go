@@ -223,8 +223,9 @@ func (g *Generator) rule() auth.Rule {
 
 func (g *Generator) changePolicy() call.Client {
 	granted := g.rule()
+	source := optional(g, "rule source", "a.yaml", "b.yaml")
 	return g.asAnyone(policy(random.Pick(g.rand, auth.Change{Op: auth.CreateToken, Token: token},
 		auth.Change{Op: auth.RevokeToken, TokenID: token.Hash.ID()}, auth.Change{Op: auth.GrantPermission, Rule: granted},
-		auth.Change{Op: auth.GrantPermission, Rule: granted},
-		auth.Change{Op: auth.RevokePermission, Rule: random.Pick(g.rand, g.rules...)})))
+		auth.Change{Op: auth.GrantPermission, Rule: random.Pick(g.rand, g.rules...), Source: source},
+		auth.Change{Op: auth.RevokePermission, Rule: random.Pick(g.rand, g.rules...), Source: source})))
 }

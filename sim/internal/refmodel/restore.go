@@ -17,6 +17,7 @@ type Restore struct {
 // restore keeps what docs/operations/backup.md lists as saved.
 func (s *step) restore(r Restore) {
 	s.producers, s.rules, s.tokens = nil, nil, nil
+	s.declarations = nil
 	for key, count := range s.letters { // order: each by itself
 		s.letters[key] = letterCount{most: count.most}
 	}

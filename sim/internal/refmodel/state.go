@@ -25,6 +25,7 @@ type state struct {
 	lastTopic     int
 	producers     []producer
 	rules         []auth.Rule
+	declarations  []auth.RuleSource // those with a name
 	tokens        []auth.Hash
 	letters       map[string]letterCount // expected in DeadLetterTopic
 	anyLetters    bool                   // a subscription with unknown deliveries may have added some

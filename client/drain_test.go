@@ -76,7 +76,7 @@ func testDrain(t *testing.T, c *client.Client, settings *subscriptionSettings,
 	waiting := 0 // the slow message, and those that must follow it
 	for i := range 2 * count {
 		key := fmt.Append(nil, i%16)
-		sharesPartition := client.PartitionFor(key, partitions) == slow.Partition
+		sharesPartition := client.PartitionFor(key, partitions, tapedeckv1.KeyHash_KEY_HASH_MURMUR2) == slow.Partition
 		isOrdered := settings.GetMode() != tapedeckv1.Mode_MODE_SHARED
 		if (isOrdered && sharesPartition) || (settings.GetKeyOrdered() && bytes.Equal(key, slow.Key)) {
 			waiting++

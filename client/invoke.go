@@ -22,7 +22,7 @@ func (c *Client) invoke(ctx context.Context, n *node, r call.Client, stay bool) 
 	case *call.PublishBatch:
 		resp, err := n.pubsub.PublishBatch(ctx, &tapedeckv1.PublishBatchRequest{
 			Topic: r.Topic, TopicId: uint64(r.TopicID), Partition: uint32(r.Partition), Batch: r.Batch, Start: r.Start,
-			NoForward: stay && c.nodes.mayKnowBetter(n, r.Topic, uint32(r.Partition)),
+			NoForward: stay && c.nodes.mayKnowBetter(n, r.Topic, uint32(r.Partition)), KeyHash: fromKeyHash(r.KeyHash),
 		})
 		if err != nil {
 			return nil, err
@@ -88,7 +88,7 @@ func (c *Client) invokeGetTopic(ctx context.Context, n *node, r *call.GetTopic) 
 	c.nodes.learnTopic(r.Name, resp.GetPartitions())
 	t := model.Topic{
 		ID: model.TopicID(resp.GetTopicId()), Name: resp.GetName(), MapVersion: resp.GetMapVersion(),
-		Partitions: make([]model.GroupID, len(resp.GetPartitions())),
+		Partitions: make([]model.GroupID, len(resp.GetPartitions())), KeyHash: toKeyHash(resp.GetKeyHash()),
 	}
 	t.Settings.MaxMessageBytes = resp.GetMaxMessageBytes()
 	partitions := make([]call.PartitionStatus, len(resp.GetPartitions()))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -126,8 +127,21 @@ func (m *Message) deliver(topic string, d *session.Delivery) {
 	m.AppendTime, m.Generation = time.Unix(0, int64(d.AppendTime)), uint64(d.Generation)
 }
 
-// PartitionFor names the partition of a key: xxh64 of the key modulo the
-// topic's partition count.
-func PartitionFor(key []byte, partitions uint32) uint32 {
-	return uint32(batch.PartitionFor(key, partitions))
+// PartitionFor returns the partition of a non-empty key. [Client.GetTopic] reports a topic's partitions and key hash.
+func PartitionFor(key []byte, partitions uint32, hash tapedeckv1.KeyHash) uint32 {
+	return uint32(batch.PartitionFor(key, partitions, toKeyHash(hash)))
+}
+
+func toKeyHash(hash tapedeckv1.KeyHash) model.KeyHash {
+	if hash == tapedeckv1.KeyHash_KEY_HASH_MURMUR2 {
+		return model.Murmur2
+	}
+	return model.XXH64
+}
+
+func fromKeyHash(hash model.KeyHash) tapedeckv1.KeyHash {
+	if hash == model.Murmur2 {
+		return tapedeckv1.KeyHash_KEY_HASH_MURMUR2
+	}
+	return tapedeckv1.KeyHash_KEY_HASH_XXH64
 }

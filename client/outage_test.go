@@ -80,7 +80,8 @@ func TestProducersFollowARecreatedTopic(t *testing.T) {
 					t.Fatalf("%d partitions: %v", partitions, err)
 				}
 				for i, r := range results {
-					if want := client.PartitionFor(messages[i].Key, partitions); r.Partition != want {
+					want := client.PartitionFor(messages[i].Key, partitions, tapedeckv1.KeyHash_KEY_HASH_MURMUR2)
+					if r.Partition != want {
 						t.Errorf("%s is in partition %d of %d, want %d", messages[i].Key, r.Partition, partitions, want)
 					}
 				}

@@ -166,7 +166,7 @@ func TestMemoryDoesNotGrowWithPartitions(t *testing.T) {
 	}
 	// One partition alone may have it all, and the idle ones keep nothing.
 	for range 20 {
-		c.answers("n1", c.flood("n1", 2*limit/kilo/20, bounded))
+		c.answers("n1", c.floodKeys("n1", 2*limit/kilo/20, func(int) string { return "a" }, bounded))
 	}
 	used()
 	for _, id := range c.names {

@@ -58,7 +58,7 @@ func TestPoisonGoesToTheDeadLetterTopic(t *testing.T) {
 	if len(letters) != 1 || letters[0] != "m2" {
 		t.Fatalf("dead letters %q", letters)
 	}
-	target := batch.PartitionFor([]byte("k"), 2)
+	target := batch.PartitionFor([]byte("k"), 2, model.Murmur2)
 	f := must[*call.FetchResult](t)(c.call("n2", &call.Fetch{Topic: "dead", Partition: target}))
 	ms, err := f.Batches[0].Messages(nil)
 	if err != nil || len(ms) != 1 {

@@ -17,7 +17,7 @@ topic orders partitions=3 replicas=3
 timing checkpoint_after=500ms
 limits straight_bytes=1
 load operations=400 producers=2 payload=2000
-strike damage n3 at=2s for=100ms unsynced=lose where=segments/ draw=4 stays=true
+strike damage n3 at=2s for=100ms unsynced=lose where=segments/ draw=7 stays=true
 strike isolate n3 at=2010ms for=3s
 verdict
 ----

@@ -147,6 +147,7 @@ func TestFieldsOfFilesFollowTheFlags(t *testing.T) {
 		return flags
 	}
 	common := flagsOf("whoami")
+	common["force"] = true // it is not a setting
 	for command, section := range map[string]string{
 		"topic create": "topics", "topic update": "topics", "quota set": "quotas",
 		"subscription create": "subscriptions", "subscription update": "subscriptions",

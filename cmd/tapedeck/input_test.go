@@ -61,8 +61,9 @@ func TestUpdateChangesOnlyNamedSettings(t *testing.T) {
 func TestUpdateReportsStoredValues(t *testing.T) {
 	t.Parallel()
 	s := singleNode(t)
-	s.ok("", "topic create zero --replicas 1 --retention 0", "selects the default", "--retention forever")
-	s.ok("", "topic update t --retention 0", "nothing changed", "retention: 30d (unchanged)", "--retention forever")
+	s.fails("topic create zero --replicas 1 --retention 0", "--retention 0 is not a time limit", "forever")
+	s.fails("topic update t --retention 0", "--retention 0 is not a time limit")
+	s.fails("topic update t --local-retention 0", "--local-retention 0 is not a time limit")
 	for _, flag := range []string{"retention-bytes", "max-message-bytes"} {
 		s.ok("", "topic update t --"+flag+" 0", "nothing changed", flag+": ")
 	}

@@ -63,7 +63,7 @@ func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
 	if r, err = parsed(t, "--config", file, "topic", "create", "x"); err != nil {
 		t.Fatal(err)
 	}
-	if c := r.Topic.Create; c.Partitions != 3 || *c.Replicas != 1 {
+	if c := r.Topic.Create; *c.Partitions != 3 || *c.Replicas != 1 {
 		t.Errorf("topic create is %+v", c)
 	}
 	if r.Serve.LogLevel != "info" {
@@ -86,8 +86,8 @@ func TestOtherCommandsSettingsDoNotChangeACall(t *testing.T) {
 		t.Errorf("rebuild takes %q, %v", d, err)
 	}
 	r, err = parsed(t, "--config", file, "topic", "create", "orders")
-	if n := r.Topic.Create.Partitions; err != nil || n != 1 {
-		t.Errorf("create takes %d, %v", n, err)
+	if n := r.Topic.Create.Partitions; err != nil || *n != 1 {
+		t.Errorf("create takes %d, %v", *n, err)
 	}
 	file = configFile(t, "subscription: {seek: {partitions: [2]}}\n")
 	r, err = parsed(t, "--config", file, "subscription", "seek", "orders/mail", "earliest")

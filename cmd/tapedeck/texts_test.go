@@ -188,7 +188,7 @@ func TestAnUpdateThatChangesNothingSaysSo(t *testing.T) {
 	s.ok("", "topic create orders --replicas 1 --partitions 2 --retention 1h", "2 partitions, 1 replica each")
 	s.fails("topic update orders", "nothing changed", "--partitions")
 	s.ok("", "topic update orders --partitions 2 --retention 1h", "nothing changed")
-	s.ok("", "topic update orders --partitions 3 --retention 1h", "topic orders changed", "moves keys")
+	s.ok("", "topic update orders --partitions 3 --retention 1h", "topic orders changed", "auto.offset.reset")
 	s.ok("", "topic update orders --max-message-bytes 2048", "changed")
 	s.ok("", "topic update orders --max-message-bytes 2048", "nothing changed")
 	s.fails("topic update orders --max-message-bytes 10", "10 is outside the range 1.0 KiB to 10.0 MiB", "includes key")

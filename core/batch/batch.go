@@ -74,14 +74,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var le = binary.LittleEndian
 
-// KeyHash is the hash by which keys are spread: partition = KeyHash(key) mod
-// partition count, xxh64 with seed 0. The batch table carries its upper 32 bits.
+// KeyHash tells keys apart: xxh64 with seed 0, in every topic. The batch table carries its upper 32 bits.
 func KeyHash(key []byte) uint64 { return xxhash.Sum64(key) }
-
-// PartitionFor names the partition of a key.
-func PartitionFor(key []byte, partitions uint32) model.Partition {
-	return model.Partition(KeyHash(key) % uint64(partitions))
-}
 
 // View reads a batch in place. It stays valid as long as its bytes do.
 type View []byte

@@ -72,7 +72,7 @@ func TestKeysGoWhereDocumented(t *testing.T) {
 	if got := KeyHash([]byte("a")); got != 0xd24ec4f1a98c6e5b { // xxh64("a"), seed 0
 		t.Errorf("hash of a is %x", got)
 	}
-	if got := PartitionFor([]byte("a"), 10); got != model.Partition(uint64(0xd24ec4f1a98c6e5b)%10) {
+	if got := PartitionFor([]byte("a"), 10, model.XXH64); got != model.Partition(uint64(0xd24ec4f1a98c6e5b)%10) {
 		t.Errorf("a goes to partition %d", got)
 	}
 }

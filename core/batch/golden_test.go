@@ -32,7 +32,7 @@ func TestReleasedFormats(t *testing.T) {
 				Partition               model.Partition
 				Next                    model.Offset
 				IsGap, HasLogAppendTime bool
-			}{o, v.Base(), v.AppendTime(), v.StampFlags(), messages, PartitionFor(messages[0].Key, 997),
+			}{o, v.Base(), v.AppendTime(), v.StampFlags(), messages, PartitionFor(messages[0].Key, 997, model.XXH64),
 				v.Next(), v.IsGap(), v.HasLogAppendTime()}, again, nil
 		},
 	})

@@ -33,6 +33,7 @@ type (
 		NoForward    bool // what another node leads is refused with NOT_LEADER
 
 		TopicID model.TopicID // as in PublishBatch
+		KeyHash model.KeyHash // that the client takes for the topic's, if it chooses Partition
 	}
 	// PublishResult has one outcome per message, in order.
 	PublishResult struct{ Results []MessageResult }
@@ -56,6 +57,8 @@ type (
 		TopicID model.TopicID
 		// Times is the result of batch.View.VerifyTimes, if the batch is Verified. It may be 0.
 		Times batch.StampFlags
+		// KeyHash has placed the keys, if the batch has a map version.
+		KeyHash model.KeyHash
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {
@@ -266,7 +269,13 @@ type (
 	CreateSubscriptionCallResult struct{ Subscription model.Subscription }
 	// Admin passes a change to meta as it is: CreateTopic, UpdateTopic,
 	// DeleteTopic, UpdateSubscription or DeleteSubscription; answered by *Done.
-	Admin struct{ Request Request }
+	Admin struct {
+		Request Request
+		// Force makes a change of a topic although it would reorder or delete messages.
+		Force bool
+		// CheckOnly responds after those checks, without the change.
+		CheckOnly bool
+	}
 	// TransferPartition hands the leadership of a partition to its replica on a node.
 	TransferPartition struct {
 		Topic     string

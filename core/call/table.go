@@ -127,7 +127,7 @@ func clientCalls() []row {
 
 		// The cluster.
 		{call: is[Admin](), since: v1, result: is[Done](),
-			effect: writes, wait: noWait, audit: always,
+			effect: writes, wait: noWait, audit: from(func(c *Admin) bool { return !c.CheckOnly }),
 			access: from(func(c *Admin) Access { return accessOfCommand(c.Request) })},
 		{call: is[GetCluster](), since: v1, result: is[GetClusterResult](),
 			effect: reads, wait: noWait, access: monitor, audit: never},

@@ -57,10 +57,14 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 		g.reply(rq, nil, model.Errorf(model.Unimplemented, "%T is not an administrative change", c.Request))
 		return
 	}
-	dlq.GuardDeletion(requestHost{g, rq}, c.Request, func() {
-		g.change(rq, c.Request, func() {
-			g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil)
-		})
+	done := func() { g.reply(rq, &call.Done{MapVersion: g.h.Catalog().Version()}, nil) }
+	update := &topicUpdate{g: g, rq: rq}
+	update.check(c, func() {
+		if c.CheckOnly {
+			done()
+			return
+		}
+		dlq.GuardDeletion(requestHost{g, rq}, c.Request, func() { g.change(rq, c.Request, done) })
 	})
 }
 

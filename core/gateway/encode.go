@@ -51,7 +51,8 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 func encodeBatches(c *call.Publish, t *model.Topic, keyless model.Partition, indexes []int) (
 	[]encodedBatch, *model.Error) {
 	if indexes == nil {
-		if err := cmp.Or(checkMessages(c.Messages, maxMessage(t)), checkKeys("messages", c.Messages, t)); err != nil {
+		err := cmp.Or(checkMessages(c.Messages, maxMessage(t)), checkKeys("messages", c.Messages, t), checkPlacement(c, t))
+		if err != nil {
 			return nil, err
 		}
 		indexes = make([]int, len(c.Messages))

@@ -99,7 +99,7 @@ func split(c *call.Publish, t *model.Topic, keyless model.Partition, places []in
 		case c.HasPartition:
 			to = c.Partition
 		case len(c.Messages[i].Key) > 0:
-			to = batch.PartitionFor(c.Messages[i].Key, n)
+			to = batch.PartitionIn(t, c.Messages[i].Key)
 		}
 		parts[to] = append(parts[to], i)
 	}
@@ -230,7 +230,7 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 		return
 	}
 	g.opened(rq, c.Topic, c.TopicID, named{"partition", c.Partition}, v.Producer(), v.Epoch(), func(t *model.Topic) {
-		if err := checkBatchSize(v, t); err != nil {
+		if err := cmp.Or(checkBatchSize(v, t), checkBatchHash(c, v, t)); err != nil {
 			g.reply(rq, nil, err)
 			return
 		}

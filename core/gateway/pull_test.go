@@ -549,8 +549,8 @@ func TestPublishIsSplitAgain(t *testing.T) {
 	n := uint32(len(f.topics[0].Partitions))
 	for i, r := range f.result(1).(*call.PublishResult).Results {
 		again := r.Offset >= 200
-		if r.Err != nil || again && r.Partition != batch.PartitionFor(msgs[i].Key, n) ||
-			!again && r.Partition != batch.PartitionFor(msgs[i].Key, n-1) {
+		if r.Err != nil || again && r.Partition != batch.PartitionFor(msgs[i].Key, n, model.XXH64) ||
+			!again && r.Partition != batch.PartitionFor(msgs[i].Key, n-1, model.XXH64) {
 			t.Fatalf("message %d: %+v", i, r)
 		}
 	}

@@ -365,5 +365,5 @@ func (r *redriving) partition(l *letter, t *model.Topic) model.Partition {
 	case deadletter.Native(l.Attributes, "topic") == t.Name:
 		return dlq.ReturnPartition(&l.Message, t)
 	}
-	return batch.PartitionFor(l.Key, uint32(len(t.Partitions)))
+	return batch.PartitionIn(t, l.Key)
 }

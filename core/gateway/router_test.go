@@ -18,7 +18,7 @@ func one(key string) *call.Publish {
 // keyOf is a key of one of the three partitions.
 func keyOf(p model.Partition) []byte {
 	key := []byte("a")
-	for batch.PartitionFor(key, 3) != p {
+	for batch.PartitionFor(key, 3, model.XXH64) != p {
 		key[0]++
 	}
 	return key

@@ -25,6 +25,7 @@ var topicFields = tagged.Within(func(t *model.Topic) *model.TopicSettings { retu
 	tagged.Value(6, "cleanup", compat.V3, func(t *model.Topic) *model.Cleanup { return &t.Cleanup }, call.CodeCleanup),
 	tagged.List(7, "Kafka configuration", compat.V4,
 		func(t *model.Topic) *model.Labels { return &t.KafkaConfig }, call.CodeLabels),
+	tagged.Value(8, "key hash", compat.V8, func(t *model.Topic) *model.KeyHash { return &t.KeyHash }, wire.Uint),
 	tagged.Value(20, "former dead-letter topic", compat.V8,
 		func(t *model.Topic) *bool { return &t.WasDeadLetterTopic }, (*wire.Codec).Bool),
 )

@@ -66,6 +66,7 @@ type Topic struct {
 	MapVersion uint32    // partition-count version, from 1; raised by adding partitions
 	Partitions []GroupID // by partition number
 	Created    Wall
+	KeyHash    KeyHash
 
 	Labels                Labels
 	Token                 uint64        // of the exclusive request that created it
@@ -80,6 +81,23 @@ type Topic struct {
 	RestoredEnds []Offset
 	// WasDeadLetterTopic is set once a subscription has stopped sending its dead letters here. They may still wait.
 	WasDeadLetterTopic bool
+}
+
+// KeyHash is the function by which a topic maps keys to partitions. It never changes.
+type KeyHash uint8
+
+// Values of KeyHash.
+const (
+	XXH64   KeyHash = iota // topics created before cluster version 8
+	Murmur2                // as the default partitioner of Kafka's Java client
+)
+
+// Name returns the name that the manual uses.
+func (h KeyHash) Name() string {
+	if h == Murmur2 {
+		return "murmur2"
+	}
+	return "xxh64"
 }
 
 // Retention returns how long the topic keeps messages, for itself or for a subscription.

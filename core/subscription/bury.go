@@ -268,7 +268,7 @@ func (m *Machine) beginLetter(h group.Host, st *state.Subscription, p model.Part
 	msg := res.message
 	target := p % model.Partition(len(to.Partitions))
 	if len(msg.Key) > 0 {
-		target = batch.PartitionFor(msg.Key, uint32(len(to.Partitions)))
+		target = batch.PartitionIn(to, msg.Key)
 	}
 	l := part.Letters()
 	if l.Producer == 0 {

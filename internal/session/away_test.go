@@ -78,8 +78,8 @@ func TestAProducerOutlivesItsTopic(t *testing.T) {
 func TestASentMessageKeepsItsPartitionAfterAHole(t *testing.T) {
 	r := newRig(3, ProducerConfig{MaxBatchMessages: 1}, 2)
 	r.run(time.Second)
-	before := batch.PartitionFor([]byte("k"), 2)
-	if before == batch.PartitionFor([]byte("k"), 7) {
+	before := batch.PartitionFor([]byte("k"), 2, model.XXH64)
+	if before == batch.PartitionFor([]byte("k"), 7, model.XXH64) {
 		t.Fatal("the key must move")
 	}
 	r.b.partitions, r.b.mapVersion = 7, 2

@@ -213,6 +213,7 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 		ID: b.id, Deadline: min(p.cfg.TryTimeout+p.uploadTime(), left),
 		Call: &call.PublishBatch{
 			Topic: p.cfg.Topic, TopicID: p.topicID, Partition: q.number, Batch: batch.Encode(messages, o), Start: b.start,
+			KeyHash: p.keyHash,
 		},
 		Route: Route{Topic: p.cfg.Topic, Partition: q.number, HasPartition: true},
 	}

@@ -113,6 +113,7 @@ type Producer struct {
 	topicID    model.TopicID
 	partitions uint32
 	mapVersion uint32
+	keyHash    model.KeyHash
 	maxMessage int
 	stale      bool // the partition count must be read anew
 	dark       bool // a partition had no leader
@@ -258,7 +259,7 @@ func (p *Producer) assign(m pending) {
 	switch {
 	case m.named:
 	case len(m.msg.Key) > 0:
-		m.to, mapVersion = batch.PartitionFor(m.msg.Key, p.partitions), p.mapVersion
+		m.to, mapVersion = batch.PartitionFor(m.msg.Key, p.partitions, p.keyHash), p.mapVersion
 	default:
 		m.to = p.sticky
 	}
@@ -516,7 +517,7 @@ func (p *Producer) described(now model.Mono, result call.ClientResult, err *mode
 
 // useTopic applies the topic's settings and partition count.
 func (p *Producer) useTopic(r *call.GetTopicResult) {
-	p.topicID = r.Topic.ID
+	p.topicID, p.keyHash = r.Topic.ID, r.Topic.KeyHash
 	if n := r.Topic.Settings.MaxMessageBytes; n > 0 {
 		p.maxMessage = int(n)
 	}

@@ -522,7 +522,7 @@ func TestProducerNamesThePartitionAfterStaleMap(t *testing.T) {
 	if o := r.outcomes[2]; o.Err != nil || o.Partition != before {
 		t.Fatalf("a batch that had been sent went elsewhere: %+v, before %d", o, before)
 	}
-	if o := r.outcomes[30]; o.Err != nil || o.Partition != batch.PartitionFor([]byte("k"), 7) {
+	if o := r.outcomes[30]; o.Err != nil || o.Partition != batch.PartitionFor([]byte("k"), 7, model.XXH64) {
 		t.Fatalf("a later message is split by the old count: %+v", o)
 	}
 }

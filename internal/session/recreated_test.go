@@ -75,7 +75,8 @@ func (r *recreatedTopic) checkStored(t *testing.T) {
 	for partition := range model.Partition(r.b.partitions) {
 		for _, m := range r.b.log(partition).messages {
 			token := binary.BigEndian.Uint64(m.Payload)
-			if batch.PartitionFor(m.Key, uint32(r.b.partitions)) != partition || token <= last[string(m.Key)] {
+			want := batch.PartitionFor(m.Key, uint32(r.b.partitions), model.XXH64)
+			if want != partition || token <= last[string(m.Key)] {
 				t.Fatalf("message %d of %s is in partition %d after %d", token, m.Key, partition, last[string(m.Key)])
 			}
 			last[string(m.Key)] = token

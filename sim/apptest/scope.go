@@ -104,7 +104,8 @@ func (s scope) inspectPublishes(publishes []*checker.Publish, partitions map[str
 	for _, p := range publishes {
 		published[p.Topic] = true
 		for i, m := range p.Messages {
-			if m.Key != "" && !p.AnyPartition && p.Partition != batch.PartitionFor([]byte(m.Key), max(partitions[p.Topic], 1)) {
+			first := batch.PartitionFor([]byte(m.Key), max(partitions[p.Topic], 1), model.Murmur2)
+			if m.Key != "" && !p.AnyPartition && p.Partition != first {
 				s.skip("a key was published outside its first partition", checker.KeyMoved)
 			}
 			key, from := message{p.Topic, m.Payload}, origin{p.Partition, p.Producer, p.Epoch, p.Sequence + model.Sequence(i)}

@@ -33,7 +33,8 @@ func (recordedCluster) Tag(m *batch.Message) string {
 	return ""
 }
 
-func (recordedCluster) PartitionsAreFixed() bool { return true }
+// KeyHash promises none, because an earlier release may have created the topic.
+func (recordedCluster) KeyHash(string) (model.KeyHash, bool) { return 0, false }
 
 // RetentionIsFixed is false because requestOf ignores updates of a topic. MinRetention therefore knows no bound.
 func (recordedCluster) RetentionIsFixed() bool { return false }

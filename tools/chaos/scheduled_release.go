@@ -136,7 +136,7 @@ func (r *scheduledRun) check(m *client.Message) error {
 		return fmt.Errorf("message %d (%s) was released although it was canceled", i, r.ids[i])
 	case m.AppendTime.Before(r.due(i)) || time.Now().Before(r.due(i)):
 		return fmt.Errorf("message %d (%s) was appended at %v, but is due at %v", i, r.ids[i], m.AppendTime, r.due(i))
-	case m.Partition != client.PartitionFor(m.Key, scheduledPartitions):
+	case m.Partition != client.PartitionFor(m.Key, scheduledPartitions, tapedeckv1.KeyHash_KEY_HASH_MURMUR2):
 		return fmt.Errorf("message %d (%s) is in partition %d, which is not its key's", i, r.ids[i], m.Partition)
 	}
 	r.lateness[i] = max(1, time.Since(r.due(i)))

@@ -13,12 +13,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/internal/testkit/realkafka"
 	"github.com/tapedeck/tapedeck/tools/handlertest/life"
 )
+
+const murmur2 = tapedeckv1.KeyHash_KEY_HASH_MURMUR2
 
 // kafkaBroker is Apache Kafka. Its share groups have no order and no pause.
 type kafkaBroker struct {
@@ -96,7 +99,7 @@ func (b *kafkaBroker) newProducer(c *cell) func(key, payload string) error {
 	}))
 	var sequences [lifePartitions]int32
 	return func(key, payload string) error {
-		partition := client.PartitionFor([]byte(key), lifePartitions)
+		partition := client.PartitionFor([]byte(key), lifePartitions, murmur2)
 		header.FirstSequence = sequences[partition]
 		header.FirstTimestamp = time.Now().UnixMilli()
 		header.MaxTimestamp = header.FirstTimestamp
@@ -120,7 +123,7 @@ func (b *kafkaBroker) isDrained(c *cell) bool {
 			}
 		}
 		return !slices.ContainsFunc(c.messages, func(m life.Message) bool {
-			return !hasNoLag[client.PartitionFor([]byte(m.Key), lifePartitions)]
+			return !hasNoLag[client.PartitionFor([]byte(m.Key), lifePartitions, murmur2)]
 		})
 	})
 	return err == nil

@@ -21,7 +21,9 @@ const (
 
 func keyOf(number int) []byte { return fmt.Appendf(nil, "key-%d", number%keys) }
 
-func partitionOf(number int) uint32 { return client.PartitionFor(keyOf(number), partitions) }
+func partitionOf(number int) uint32 {
+	return client.PartitionFor(keyOf(number), partitions, tapedeckv1.KeyHash_KEY_HASH_MURMUR2)
+}
 
 // offsetOf relies on the topic's one producer, which keeps the order and makes no duplicates.
 func offsetOf(number int) (offset uint64) {

@@ -63,7 +63,8 @@ func (c *testCase) separateKeys(goodCount, badCount int) (goodKeys, badKeys []st
 		key := keyName(i)
 		isGood := i%2 == 0
 		if c.mode == ordered {
-			isGood = client.PartitionFor([]byte(key), c.partitions) < goodPartitions
+			partition := client.PartitionFor([]byte(key), c.partitions, tapedeckv1.KeyHash_KEY_HASH_MURMUR2)
+			isGood = partition < goodPartitions
 		}
 		if isGood {
 			goodKeys = append(goodKeys, key)

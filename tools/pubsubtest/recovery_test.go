@@ -87,7 +87,7 @@ func recoverDuringPause(ctx context.Context, c *processes.Cluster, native *clien
 	if err := c.Await(ctx, stepTimeout, hasAckedFirstBatch); err != nil {
 		return err
 	}
-	if err := c.CLI().RunAll(ctx, "topic update "+nativeDead+" --partitions 8", "cluster wait"); err != nil {
+	if err := c.CLI().RunAll(ctx, "topic update "+nativeDead+" --partitions 8 --force", "cluster wait"); err != nil {
 		return err
 	}
 	if err := c.Recover(ctx, c.Nodes[0]); err != nil {

@@ -534,7 +534,8 @@ type GetTopicResponse struct {
 	UnusedKafkaConfig map[string]string `protobuf:"bytes,20,rep,name=unused_kafka_config,json=unusedKafkaConfig,proto3" json:"unused_kafka_config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A Kafka client has set message.timestamp.type=LogAppendTime. Kafka consumers and lookups by event
 	// time then use the append time of new messages. The messages keep their event_time.
-	LogAppendTime bool `protobuf:"varint,21,opt,name=log_append_time,json=logAppendTime,proto3" json:"log_append_time,omitempty"`
+	LogAppendTime bool    `protobuf:"varint,21,opt,name=log_append_time,json=logAppendTime,proto3" json:"log_append_time,omitempty"`
+	KeyHash       KeyHash `protobuf:"varint,22,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -714,6 +715,13 @@ func (x *GetTopicResponse) GetLogAppendTime() bool {
 		return x.LogAppendTime
 	}
 	return false
+}
+
+func (x *GetTopicResponse) GetKeyHash() KeyHash {
+	if x != nil {
+		return x.KeyHash
+	}
+	return KeyHash_KEY_HASH_UNSPECIFIED
 }
 
 // PartitionInfo is one partition as its leader describes it.
@@ -1406,6 +1414,7 @@ type Topic struct {
 	ExtendedRetentionTime *durationpb.Duration `protobuf:"bytes,12,opt,name=extended_retention_time,json=extendedRetentionTime,proto3" json:"extended_retention_time,omitempty"`
 	// Absent if the topic has never had a compaction setting.
 	Cleanup       *Cleanup `protobuf:"bytes,13,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	KeyHash       KeyHash  `protobuf:"varint,14,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1531,10 +1540,18 @@ func (x *Topic) GetCleanup() *Cleanup {
 	return nil
 }
 
+func (x *Topic) GetKeyHash() KeyHash {
+	if x != nil {
+		return x.KeyHash
+	}
+	return KeyHash_KEY_HASH_UNSPECIFIED
+}
+
 type UpdateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Can only increase. Adding partitions changes which partition a key maps to.
+	// Can only increase. That moves keys to other partitions, so it fails with FAILED_PRECONDITION while an
+	// ordered or key-ordered subscription has a backlog, or if the topic is compacted and has messages.
 	Partitions         *uint32              `protobuf:"varint,2,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`
 	RetentionTime      *durationpb.Duration `protobuf:"bytes,3,opt,name=retention_time,json=retentionTime,proto3" json:"retention_time,omitempty"`
 	RetentionBytes     *uint64              `protobuf:"varint,4,opt,name=retention_bytes,json=retentionBytes,proto3,oneof" json:"retention_bytes,omitempty"`
@@ -1542,8 +1559,11 @@ type UpdateTopicRequest struct {
 	MaxMessageBytes    *uint32              `protobuf:"varint,6,opt,name=max_message_bytes,json=maxMessageBytes,proto3,oneof" json:"max_message_bytes,omitempty"`
 	// 1, 3 or 5. Replicas are added or removed in the background.
 	Replicas *uint32 `protobuf:"varint,7,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
-	// Cannot be combined with replicas.
-	Cleanup       *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	// Cannot be combined with replicas. A change from the compact policy fails with FAILED_PRECONDITION if
+	// messages exceed a retention limit that this request does not set.
+	Cleanup *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	// Makes a change of partitions or cleanup although it would reorder or delete messages.
+	Force         bool `protobuf:"varint,9,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1632,6 +1652,13 @@ func (x *UpdateTopicRequest) GetCleanup() *Cleanup {
 		return x.Cleanup
 	}
 	return nil
+}
+
+func (x *UpdateTopicRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type UpdateTopicResponse struct {
@@ -5487,7 +5514,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
 	"\n" +
-	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xba\t\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xeb\t\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -5516,7 +5543,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\acleanup\x18\x12 \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x128\n" +
 	"\tscheduled\x18\x13 \x01(\v2\x1a.tapedeck.v1.PartitionInfoR\tscheduled\x12d\n" +
 	"\x13unused_kafka_config\x18\x14 \x03(\v24.tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntryR\x11unusedKafkaConfig\x12&\n" +
-	"\x0flog_append_time\x18\x15 \x01(\bR\rlogAppendTime\x1a9\n" +
+	"\x0flog_append_time\x18\x15 \x01(\bR\rlogAppendTime\x12/\n" +
+	"\bkey_hash\x18\x16 \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
@@ -5588,7 +5616,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x12ListTopicsResponse\x12*\n" +
 	"\x06topics\x18\x01 \x03(\v2\x12.tapedeck.v1.TopicR\x06topics\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\x9f\x05\n" +
+	"\x10_next_page_token\"\xd0\x05\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1e\n" +
@@ -5606,10 +5634,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"createTime\x126\n" +
 	"\x06labels\x18\v \x03(\v2\x1e.tapedeck.v1.Topic.LabelsEntryR\x06labels\x12Q\n" +
 	"\x17extended_retention_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
-	"\acleanup\x18\r \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x1a9\n" +
+	"\acleanup\x18\r \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x12/\n" +
+	"\bkey_hash\x18\x0e \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd4\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
 	"\x12UpdateTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12#\n" +
 	"\n" +
@@ -5620,7 +5649,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x14local_retention_time\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\x12/\n" +
 	"\x11max_message_bytes\x18\x06 \x01(\rH\x02R\x0fmaxMessageBytes\x88\x01\x01\x12\x1f\n" +
 	"\breplicas\x18\a \x01(\rH\x03R\breplicas\x88\x01\x01\x12.\n" +
-	"\acleanup\x18\b \x01(\v2\x14.tapedeck.v1.CleanupR\acleanupB\r\n" +
+	"\acleanup\x18\b \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x12\x14\n" +
+	"\x05force\x18\t \x01(\bR\x05forceB\r\n" +
 	"\v_partitionsB\x12\n" +
 	"\x10_retention_bytesB\x14\n" +
 	"\x12_max_message_bytesB\v\n" +
@@ -6127,19 +6157,20 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	nil,                                // 63: tapedeck.v1.Subscription.LabelsEntry
 	(*durationpb.Duration)(nil),        // 64: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),      // 65: google.protobuf.Timestamp
-	(*status.Status)(nil),              // 66: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 67: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 68: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 69: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 70: tapedeck.v1.PushStatus
-	(*Diagnosis)(nil),                  // 71: tapedeck.v1.Diagnosis
-	(*Pause)(nil),                      // 72: tapedeck.v1.Pause
-	(*BreakerStatus)(nil),              // 73: tapedeck.v1.BreakerStatus
-	(*ConsumerRefusal)(nil),            // 74: tapedeck.v1.ConsumerRefusal
-	(*DeadLetterBacklog)(nil),          // 75: tapedeck.v1.DeadLetterBacklog
-	(*LostMessages)(nil),               // 76: tapedeck.v1.LostMessages
-	(*SeekCursor)(nil),                 // 77: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 78: tapedeck.v1.NodePush
+	(KeyHash)(0),                       // 66: tapedeck.v1.KeyHash
+	(*status.Status)(nil),              // 67: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 68: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 69: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 70: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 71: tapedeck.v1.PushStatus
+	(*Diagnosis)(nil),                  // 72: tapedeck.v1.Diagnosis
+	(*Pause)(nil),                      // 73: tapedeck.v1.Pause
+	(*BreakerStatus)(nil),              // 74: tapedeck.v1.BreakerStatus
+	(*ConsumerRefusal)(nil),            // 75: tapedeck.v1.ConsumerRefusal
+	(*DeadLetterBacklog)(nil),          // 76: tapedeck.v1.DeadLetterBacklog
+	(*LostMessages)(nil),               // 77: tapedeck.v1.LostMessages
+	(*SeekCursor)(nil),                 // 78: tapedeck.v1.SeekCursor
+	(*NodePush)(nil),                   // 79: tapedeck.v1.NodePush
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	64,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
@@ -6162,154 +6193,156 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	4,   // 17: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
 	8,   // 18: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
 	60,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	66,  // 20: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	12,  // 21: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	10,  // 22: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
-	9,   // 23: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
-	64,  // 24: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	64,  // 25: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	16,  // 26: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	64,  // 27: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	64,  // 28: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	65,  // 29: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	61,  // 30: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	64,  // 31: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 32: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	64,  // 33: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	64,  // 34: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	4,   // 35: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	67,  // 36: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	67,  // 37: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	65,  // 38: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	65,  // 39: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 40: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	64,  // 41: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 42: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 43: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 44: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 45: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	68,  // 46: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 48: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	67,  // 49: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	67,  // 50: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	65,  // 51: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	65,  // 52: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 53: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	64,  // 54: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 55: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 56: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 57: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 58: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 59: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	26,  // 60: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	27,  // 61: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	64,  // 62: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	64,  // 63: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	62,  // 64: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	64,  // 65: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	69,  // 66: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	70,  // 67: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	64,  // 68: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
-	71,  // 69: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	72,  // 70: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
-	73,  // 71: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
-	64,  // 72: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
-	74,  // 73: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	75,  // 74: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
-	25,  // 75: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
-	76,  // 76: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
-	65,  // 77: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	64,  // 78: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	71,  // 79: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 80: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	64,  // 81: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	66,  // 82: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	64,  // 83: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	9,   // 84: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
-	71,  // 85: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 86: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
-	30,  // 87: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	67,  // 88: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	67,  // 89: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	65,  // 90: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	65,  // 91: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 92: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	64,  // 93: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 94: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 95: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 96: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 97: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 98: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	63,  // 99: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	64,  // 100: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	69,  // 101: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	64,  // 102: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 103: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	64,  // 104: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 105: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	68,  // 109: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 111: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	39,  // 112: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	39,  // 113: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	65,  // 114: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	77,  // 115: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	46,  // 116: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 117: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 118: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	78,  // 119: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 120: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	74,  // 121: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 122: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	2,   // 123: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 124: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 125: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 126: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 127: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 128: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 129: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 130: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 131: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 132: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 133: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 134: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 135: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 136: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 137: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 138: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 139: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 140: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 141: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 142: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 143: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 144: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 145: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 146: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 147: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 148: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 149: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 150: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 151: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 152: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 153: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 154: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 155: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 156: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 157: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 158: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 159: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 160: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 161: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 162: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	144, // [144:163] is the sub-list for method output_type
-	125, // [125:144] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	66,  // 20: tapedeck.v1.GetTopicResponse.key_hash:type_name -> tapedeck.v1.KeyHash
+	67,  // 21: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	12,  // 22: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	10,  // 23: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	9,   // 24: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
+	64,  // 25: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	64,  // 26: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	16,  // 27: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	64,  // 28: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	64,  // 29: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	65,  // 30: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 31: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	64,  // 32: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 33: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	66,  // 34: tapedeck.v1.Topic.key_hash:type_name -> tapedeck.v1.KeyHash
+	64,  // 35: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	64,  // 36: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 37: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	68,  // 38: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	68,  // 39: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	65,  // 40: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	65,  // 41: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 42: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	64,  // 43: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 44: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 45: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 46: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	69,  // 48: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 49: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 50: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	68,  // 51: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	68,  // 52: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	65,  // 53: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	65,  // 54: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 55: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	64,  // 56: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 57: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 58: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 59: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 60: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 61: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	26,  // 62: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	27,  // 63: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	64,  // 64: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	64,  // 65: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	62,  // 66: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	64,  // 67: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	70,  // 68: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	71,  // 69: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	64,  // 70: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
+	72,  // 71: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	73,  // 72: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
+	74,  // 73: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
+	64,  // 74: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
+	75,  // 75: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	76,  // 76: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
+	25,  // 77: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
+	77,  // 78: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
+	65,  // 79: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	64,  // 80: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	72,  // 81: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	64,  // 82: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	64,  // 83: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	67,  // 84: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	64,  // 85: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	9,   // 86: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
+	72,  // 87: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	64,  // 88: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
+	30,  // 89: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	68,  // 90: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	68,  // 91: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	65,  // 92: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	65,  // 93: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 94: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	64,  // 95: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 96: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 97: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 98: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 99: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 100: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 101: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	64,  // 102: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	70,  // 103: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	64,  // 104: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 105: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	69,  // 111: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 112: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 113: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	39,  // 114: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	39,  // 115: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	65,  // 116: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	78,  // 117: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	46,  // 118: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 119: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 120: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	79,  // 121: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 122: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	75,  // 123: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 124: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	2,   // 125: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 126: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	3,   // 127: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 128: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 129: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 130: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 131: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 132: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 133: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 134: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 135: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 136: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 137: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 138: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 139: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 140: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 141: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 142: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 143: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 144: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 145: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 146: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 147: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 148: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 149: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 150: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 151: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 152: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 153: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 154: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 155: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 156: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 157: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 158: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 159: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 160: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 161: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 162: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 163: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 164: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	146, // [146:165] is the sub-list for method output_type
+	127, // [127:146] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }

@@ -197,7 +197,10 @@ type PublishRequest struct {
 	NoForward bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
 	// If set, fail with NOT_FOUND unless the topic has this ID. A topic that is deleted and
 	// created again has a new ID.
-	TopicId       uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	TopicId uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// The topic's key hash, as the client knows it. A request with partition, producer and topic_id that
+	// lacks it fails if XXH64 maps its keys to that partition and the topic's hash does not.
+	KeyHash       KeyHash `protobuf:"varint,7,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +275,13 @@ func (x *PublishRequest) GetTopicId() uint64 {
 		return x.TopicId
 	}
 	return 0
+}
+
+func (x *PublishRequest) GetKeyHash() KeyHash {
+	if x != nil {
+		return x.KeyHash
+	}
+	return KeyHash_KEY_HASH_UNSPECIFIED
 }
 
 type PublishResponse struct {
@@ -401,7 +411,10 @@ type PublishBatchRequest struct {
 	// As in PublishRequest.
 	NoForward bool `protobuf:"varint,5,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
 	// As in PublishRequest.
-	TopicId       uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	TopicId uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// The hash that has placed the keys of a batch with a map version (default: XXH64). It must be the
+	// topic's, unless that has one partition.
+	KeyHash       KeyHash `protobuf:"varint,7,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -476,6 +489,13 @@ func (x *PublishBatchRequest) GetTopicId() uint64 {
 		return x.TopicId
 	}
 	return 0
+}
+
+func (x *PublishBatchRequest) GetKeyHash() KeyHash {
+	if x != nil {
+		return x.KeyHash
+	}
+	return KeyHash_KEY_HASH_UNSPECIFIED
 }
 
 type PublishBatchResponse struct {
@@ -3292,7 +3312,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05start\x18\x04 \x01(\bR\x05start\"\xf6\x01\n" +
+	"\x05start\x18\x04 \x01(\bR\x05start\"\xa7\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x120\n" +
 	"\bmessages\x18\x02 \x03(\v2\x14.tapedeck.v1.MessageR\bmessages\x12!\n" +
@@ -3300,7 +3320,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\bproducer\x18\x04 \x01(\v2\x15.tapedeck.v1.ProducerR\bproducer\x12\x1d\n" +
 	"\n" +
 	"no_forward\x18\x05 \x01(\bR\tnoForward\x12\x19\n" +
-	"\btopic_id\x18\x06 \x01(\x04R\atopicIdB\f\n" +
+	"\btopic_id\x18\x06 \x01(\x04R\atopicId\x12/\n" +
+	"\bkey_hash\x18\a \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHashB\f\n" +
 	"\n" +
 	"_partition\"G\n" +
 	"\x0fPublishResponse\x124\n" +
@@ -3309,7 +3330,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12(\n" +
-	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\xaf\x01\n" +
+	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\xe0\x01\n" +
 	"\x13PublishBatchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -3317,7 +3338,8 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x05start\x18\x04 \x01(\bR\x05start\x12\x1d\n" +
 	"\n" +
 	"no_forward\x18\x05 \x01(\bR\tnoForward\x12\x19\n" +
-	"\btopic_id\x18\x06 \x01(\x04R\atopicId\"\x85\x01\n" +
+	"\btopic_id\x18\x06 \x01(\x04R\atopicId\x12/\n" +
+	"\bkey_hash\x18\a \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\"\x85\x01\n" +
 	"\x14PublishBatchResponse\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12;\n" +
 	"\vappend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -3658,90 +3680,93 @@ var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	nil,                               // 42: tapedeck.v1.FetchedMessage.AttributesEntry
 	nil,                               // 43: tapedeck.v1.PulledMessage.AttributesEntry
 	(*timestamppb.Timestamp)(nil),     // 44: google.protobuf.Timestamp
-	(*status.Status)(nil),             // 45: google.rpc.Status
-	(*durationpb.Duration)(nil),       // 46: google.protobuf.Duration
-	(*emptypb.Empty)(nil),             // 47: google.protobuf.Empty
-	(*SeekCursor)(nil),                // 48: tapedeck.v1.SeekCursor
+	(KeyHash)(0),                      // 45: tapedeck.v1.KeyHash
+	(*status.Status)(nil),             // 46: google.rpc.Status
+	(*durationpb.Duration)(nil),       // 47: google.protobuf.Duration
+	(*emptypb.Empty)(nil),             // 48: google.protobuf.Empty
+	(*SeekCursor)(nil),                // 49: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
 	41, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
 	44, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: tapedeck.v1.PublishRequest.messages:type_name -> tapedeck.v1.Message
 	1,  // 3: tapedeck.v1.PublishRequest.producer:type_name -> tapedeck.v1.Producer
-	4,  // 4: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
-	45, // 5: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
-	44, // 6: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
-	46, // 7: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
-	9,  // 8: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
-	10, // 9: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	42, // 10: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
-	44, // 11: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
-	44, // 12: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
-	46, // 13: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	44, // 14: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
-	12, // 15: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
-	15, // 16: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
-	16, // 17: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
-	10, // 18: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	14, // 19: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
-	43, // 20: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
-	44, // 21: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
-	44, // 22: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
-	44, // 23: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
-	19, // 24: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
-	20, // 25: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
-	22, // 26: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
-	45, // 27: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
-	23, // 28: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	46, // 29: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	23, // 30: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	46, // 31: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
-	27, // 32: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
-	29, // 33: tapedeck.v1.MemberReport.drain:type_name -> tapedeck.v1.MemberDrain
-	28, // 34: tapedeck.v1.MemberReport.handlers:type_name -> tapedeck.v1.RunningHandlers
-	46, // 35: tapedeck.v1.RunningHandlers.running_for:type_name -> google.protobuf.Duration
-	44, // 36: tapedeck.v1.MemberDrain.started:type_name -> google.protobuf.Timestamp
-	23, // 37: tapedeck.v1.MemberDrain.unstarted:type_name -> tapedeck.v1.DeliveredOffsets
-	31, // 38: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
-	32, // 39: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
-	23, // 40: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
-	46, // 41: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
-	23, // 42: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
-	46, // 43: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
-	47, // 44: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	47, // 45: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	44, // 46: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	34, // 47: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	44, // 48: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	35, // 49: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	48, // 50: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 51: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 52: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 53: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 54: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	17, // 55: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	18, // 56: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	24, // 57: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	26, // 58: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	33, // 59: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	37, // 60: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	39, // 61: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 62: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 63: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 64: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	13, // 65: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	13, // 66: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	21, // 67: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	25, // 68: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	30, // 69: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	36, // 70: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	38, // 71: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	40, // 72: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	62, // [62:73] is the sub-list for method output_type
-	51, // [51:62] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	45, // 4: tapedeck.v1.PublishRequest.key_hash:type_name -> tapedeck.v1.KeyHash
+	4,  // 5: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
+	46, // 6: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
+	45, // 7: tapedeck.v1.PublishBatchRequest.key_hash:type_name -> tapedeck.v1.KeyHash
+	44, // 8: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
+	47, // 9: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
+	9,  // 10: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
+	10, // 11: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
+	42, // 12: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
+	44, // 13: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
+	44, // 14: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
+	47, // 15: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	44, // 16: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
+	12, // 17: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
+	15, // 18: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
+	16, // 19: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
+	10, // 20: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
+	14, // 21: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
+	43, // 22: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
+	44, // 23: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
+	44, // 24: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
+	44, // 25: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
+	19, // 26: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
+	20, // 27: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
+	22, // 28: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
+	46, // 29: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
+	23, // 30: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	47, // 31: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	23, // 32: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	47, // 33: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
+	27, // 34: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
+	29, // 35: tapedeck.v1.MemberReport.drain:type_name -> tapedeck.v1.MemberDrain
+	28, // 36: tapedeck.v1.MemberReport.handlers:type_name -> tapedeck.v1.RunningHandlers
+	47, // 37: tapedeck.v1.RunningHandlers.running_for:type_name -> google.protobuf.Duration
+	44, // 38: tapedeck.v1.MemberDrain.started:type_name -> google.protobuf.Timestamp
+	23, // 39: tapedeck.v1.MemberDrain.unstarted:type_name -> tapedeck.v1.DeliveredOffsets
+	31, // 40: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
+	32, // 41: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
+	23, // 42: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
+	47, // 43: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
+	23, // 44: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
+	47, // 45: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	48, // 46: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	48, // 47: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	44, // 48: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	34, // 49: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	44, // 50: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	35, // 51: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	49, // 52: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 53: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 54: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	7,  // 55: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	11, // 56: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	17, // 57: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	18, // 58: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	24, // 59: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	26, // 60: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	33, // 61: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	37, // 62: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	39, // 63: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 64: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 65: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	8,  // 66: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	13, // 67: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	13, // 68: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	21, // 69: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	25, // 70: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	30, // 71: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	36, // 72: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	38, // 73: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	40, // 74: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	64, // [64:75] is the sub-list for method output_type
+	53, // [53:64] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }

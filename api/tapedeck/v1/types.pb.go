@@ -23,6 +23,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// KeyHash is the function by which a topic maps keys to partitions. It is fixed when the topic is created.
+type KeyHash int32
+
+const (
+	// Nodes before release 0.8.0 report this. Their topics use XXH64.
+	KeyHash_KEY_HASH_UNSPECIFIED KeyHash = 0
+	// XXH64 with seed 0, modulo the partition count. Topics created before cluster version 8 use it.
+	KeyHash_KEY_HASH_XXH64 KeyHash = 1
+	// The default partitioner of Kafka's Java client: the low 31 bits of its murmur2, modulo the partition count.
+	KeyHash_KEY_HASH_MURMUR2 KeyHash = 2
+)
+
+// Enum value maps for KeyHash.
+var (
+	KeyHash_name = map[int32]string{
+		0: "KEY_HASH_UNSPECIFIED",
+		1: "KEY_HASH_XXH64",
+		2: "KEY_HASH_MURMUR2",
+	}
+	KeyHash_value = map[string]int32{
+		"KEY_HASH_UNSPECIFIED": 0,
+		"KEY_HASH_XXH64":       1,
+		"KEY_HASH_MURMUR2":     2,
+	}
+)
+
+func (x KeyHash) Enum() *KeyHash {
+	p := new(KeyHash)
+	*p = x
+	return p
+}
+
+func (x KeyHash) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KeyHash) Descriptor() protoreflect.EnumDescriptor {
+	return file_tapedeck_v1_types_proto_enumTypes[0].Descriptor()
+}
+
+func (KeyHash) Type() protoreflect.EnumType {
+	return &file_tapedeck_v1_types_proto_enumTypes[0]
+}
+
+func (x KeyHash) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KeyHash.Descriptor instead.
+func (KeyHash) EnumDescriptor() ([]byte, []int) {
+	return file_tapedeck_v1_types_proto_rawDescGZIP(), []int{0}
+}
+
 // SeekCursor is a subscription's position in one partition.
 type SeekCursor struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -143,7 +196,11 @@ const file_tapedeck_v1_types_proto_rawDesc = "" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\"=\n" +
 	"\tNotLeader\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddressB9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
+	"\aaddress\x18\x02 \x01(\tR\aaddress*M\n" +
+	"\aKeyHash\x12\x18\n" +
+	"\x14KEY_HASH_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eKEY_HASH_XXH64\x10\x01\x12\x14\n" +
+	"\x10KEY_HASH_MURMUR2\x10\x02B9Z7github.com/tapedeck/tapedeck/api/tapedeck/v1;tapedeckv1b\x06proto3"
 
 var (
 	file_tapedeck_v1_types_proto_rawDescOnce sync.Once
@@ -157,10 +214,12 @@ func file_tapedeck_v1_types_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_types_proto_rawDescData
 }
 
+var file_tapedeck_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_tapedeck_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_tapedeck_v1_types_proto_goTypes = []any{
-	(*SeekCursor)(nil), // 0: tapedeck.v1.SeekCursor
-	(*NotLeader)(nil),  // 1: tapedeck.v1.NotLeader
+	(KeyHash)(0),       // 0: tapedeck.v1.KeyHash
+	(*SeekCursor)(nil), // 1: tapedeck.v1.SeekCursor
+	(*NotLeader)(nil),  // 2: tapedeck.v1.NotLeader
 }
 var file_tapedeck_v1_types_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -180,13 +239,14 @@ func file_tapedeck_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_types_proto_rawDesc), len(file_tapedeck_v1_types_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_tapedeck_v1_types_proto_goTypes,
 		DependencyIndexes: file_tapedeck_v1_types_proto_depIdxs,
+		EnumInfos:         file_tapedeck_v1_types_proto_enumTypes,
 		MessageInfos:      file_tapedeck_v1_types_proto_msgTypes,
 	}.Build()
 	File_tapedeck_v1_types_proto = out.File

@@ -84,7 +84,8 @@ func TestARestoredDatabaseGetsAllPartitionsBack(t *testing.T) {
 func testRestore(b *bench, isRunning bool) {
 	b.during(func() { b.publish(0, 5) })
 	b.backUp()
-	_, err := b.c.UpdateTopic(b.ctx, &tapedeckv1.UpdateTopicRequest{Topic: "orders", Partitions: new(uint32(5))})
+	grow := &tapedeckv1.UpdateTopicRequest{Topic: "orders", Partitions: new(uint32(5)), Force: true}
+	_, err := b.c.UpdateTopic(b.ctx, grow)
 	b.must(err)
 	time.Sleep(time.Second)
 	b.must(b.producer.Close(b.ctx))

@@ -57,7 +57,7 @@ func morePartitions(have, want *topic) []effect {
 	if want.partitions <= have.partitions {
 		return nil
 	}
-	return ask("moves keys to other partitions, which can reorder them, and cannot be undone; " +
+	return ask("moves keys to other partitions, and cannot be undone; " +
 		"Kafka consumers with auto.offset.reset=latest skip the first records of the new partitions")
 }
 

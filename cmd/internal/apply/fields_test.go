@@ -25,6 +25,9 @@ var notFields = map[string]string{
 	"push.signed":                "follows from push-secret-file",
 	"push.signing_secret_digest": "follows from push-secret-file",
 
+	"force": "it is not a setting",
+
+	"key_hash":                "the cluster sets it",
 	"topic_id":                "the cluster sets it",
 	"subscription_id":         "the cluster sets it",
 	"create_time":             "the cluster sets it",

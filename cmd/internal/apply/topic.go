@@ -150,7 +150,7 @@ func (t *topic) update(ctx context.Context, cl *client.Client, have *topic) ([]s
 			return nil, err
 		}
 	}
-	resp, err := cl.UpdateTopic(ctx, &tapedeckv1.UpdateTopicRequest{
+	update := &tapedeckv1.UpdateTopicRequest{
 		Topic:              t.name,
 		Partitions:         changed(have.partitions, t.partitions),
 		RetentionTime:      changedDuration(have.RetentionTime, t.RetentionTime),
@@ -158,13 +158,13 @@ func (t *topic) update(ctx context.Context, cl *client.Client, have *topic) ([]s
 		RetentionBytes:     changed(have.RetentionBytes, t.RetentionBytes),
 		MaxMessageBytes:    changed(have.MaxMessageBytes, t.MaxMessageBytes),
 		Cleanup:            changedCleanup(have.cleanup, t.cleanup),
-	})
-	warnings := resp.GetWarnings()
-	if err == nil && t.partitions > have.partitions {
-		warnings = append(warnings,
-			"adding partitions moves keys, so a key's new messages may be consumed before its older ones")
 	}
-	return warnings, err
+	if have.cleanup.Policy == model.CleanupCompact && t.cleanup.Policy != model.CleanupCompact {
+		// The plan has asked about the limits that take effect, and the node wants them named.
+		update.RetentionTime, update.RetentionBytes = durationpb.New(t.RetentionTime), &t.RetentionBytes
+	}
+	resp, err := cl.UpdateTopic(ctx, update)
+	return resp.GetWarnings(), err
 }
 
 // retentionLimits returns the limits in effect, with the highest value for none.

@@ -50,8 +50,9 @@ var helpTexts = map[string]string{
 	"new_filter_help": "Attribute filter; true matches all messages.",
 	"attribute_help": `Attribute to set on every message. Repeatable. A semicolon separates attributes; ` +
 		`write \; for one in a value.`,
-	"new_partitions_help": "New number of partitions. It can only increase, and keys may then map to different " +
-		"partitions.",
+	"new_partitions_help": "New number of partitions. It can only increase. That moves keys, so it is refused " +
+		"while an ordered or key-ordered subscription has a backlog, or if the topic is compacted and has messages.",
+	"force_update_help": "Change --partitions or --cleanup even if that reorders or deletes messages.",
 	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +
 		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME and the parameters addressing, sse, kms-key, " +
 		"versions and list. S3 uses the standard AWS credential sources.",
@@ -76,8 +77,7 @@ var helpTexts = map[string]string{
 		"or offsets by partition (0/17,1/5), with other partitions at offset 0.",
 	"seek_help": "earliest, latest, now, a time (\"2026-12-24 10:00\"), a duration before now (10m, " +
 		"-1h, 7d), an offset (0), or offsets by partition (0:17,1:5).",
-	"segment_age_help": "Age at which a partition starts a new segment file. Only closed segments are uploaded, " +
-		"so a restore can lose this much.",
+	"segment_age_help": "Age at which a partition starts a new segment file. Retention deletes whole segments.",
 	"segment_help": "Size at which a partition starts a new segment file (default: 64MiB). Retention " +
 		"deletes whole segments.",
 	"server_help":  "Node addresses, as host:port or URL (default: http://127.0.0.1:7070).",

@@ -33,10 +33,10 @@ type topicCommands struct {
 type topicCreateCmd struct {
 	Flags
 	Name            string         `arg:"" help:"${topic_name_help}"`
-	Partitions      uint32         `help:"Number of partitions." default:"1" least:"1"`
+	Partitions      *uint32        `help:"Number of partitions (default: 1)." least:"1" placeholder:"N"`
 	Replicas        *uint32        `help:"Replication factor: 1, 3 or 5 (default: 3)." least:"1" placeholder:"N"`
 	Retention       *time.Duration `help:"${retention_help}" forever:""`
-	LocalRetention  time.Duration  `help:"${local_retention_help}" forever:""`
+	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  cli.ByteSize   `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize    `help:"${largest_help}" placeholder:"SIZE"`
 	Owner           string         `help:"Contact for this topic (free text)."`
@@ -45,29 +45,33 @@ type topicCreateCmd struct {
 
 // run creates the topic.
 func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	var retention time.Duration
-	if c.Retention != nil {
-		retention = *c.Retention
+	if err := refuseZeroRetention(c.Retention, c.LocalRetention); err != nil {
+		return err
 	}
-	var replicas uint32
+	var partitions, replicas uint32
+	if c.Partitions != nil {
+		partitions = *c.Partitions
+	}
 	if c.Replicas != nil {
 		replicas = *c.Replicas
 	}
 	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
-		Name: c.Name, Partitions: c.Partitions, Replicas: replicas, RetentionTime: optional(retention),
+		Name: c.Name, Partitions: partitions, Replicas: replicas, RetentionTime: given(c.Retention),
 		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
-		LocalRetentionTime: optional(c.LocalRetention), Cleanup: c.request(),
+		LocalRetentionTime: given(c.LocalRetention), Cleanup: c.request(),
 	})
 	if err != nil {
 		return err
 	}
 	warn(p.std, resp.GetWarnings())
-	if c.Retention != nil && retention == 0 {
-		p.std.Notef("--retention 0 selects the default; use --retention forever to remove the time limit")
+	if partitions == 0 || replicas == 0 {
+		// Unlike GetTopic, a list does not wait for the partitions' leaders. The topic exists even if it fails.
+		t, _ := topicOf(ctx, cl, c.Name)
+		partitions, replicas = cmp.Or(partitions, t.GetPartitions()), cmp.Or(replicas, t.GetReplicas())
 	}
-	size := cli.Count(c.Partitions, "partition")
-	if replicas == 0 {
-		replicas = replicasOf(ctx, cl, c.Name)
+	size := "created"
+	if partitions > 0 {
+		size = cli.Count(partitions, "partition")
 	}
 	if replicas > 0 {
 		size += ", " + cli.Count(replicas, "replica") + " each"
@@ -75,15 +79,16 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	return p.value(resp, "topic %s: %s", c.Name, size)
 }
 
-// replicasOf returns 0 if the count cannot be read. Unlike GetTopic, a list does not wait for the partitions' leaders.
-func replicasOf(ctx context.Context, cl *client.Client, name string) uint32 {
-	topics, _ := cl.ListTopics(ctx)
-	for _, t := range topics {
-		if t.GetName() == name {
-			return t.GetReplicas()
-		}
+// refuseZeroRetention rejects a time that the API takes for an omitted one, although 0 means no limit in other flags.
+func refuseZeroRetention(retention, local *time.Duration) error {
+	const problem = "%s 0 is not a time limit; use at least 1s, or forever to remove the limit"
+	switch {
+	case retention != nil && *retention == 0:
+		return fmt.Errorf(problem, "--retention")
+	case local != nil && *local == 0:
+		return fmt.Errorf(problem, "--local-retention")
 	}
-	return 0
+	return nil
 }
 
 // optional leaves a zero duration out of a request.
@@ -144,7 +149,7 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		facts = append(facts, "cleanup", cleanupText(cleanup))
 	}
 	facts = append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
-		"labels", labelText(t.GetLabels()))
+		"key hash", keyHashName(t.GetKeyHash()), "labels", labelText(t.GetLabels()))
 	if t.GetLogAppendTime() {
 		facts = append(facts, "timestamps", "LogAppendTime: Kafka clients and seeks by event time use the append time")
 	}
@@ -178,6 +183,13 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 		return err
 	}
 	return describeTiering(p, t)
+}
+
+func keyHashName(hash tapedeckv1.KeyHash) string {
+	if hash == tapedeckv1.KeyHash_KEY_HASH_MURMUR2 {
+		return "murmur2, as in Kafka's Java client"
+	}
+	return "xxh64"
 }
 
 // topicParts yields a topic's partitions by number, and then the one that holds its scheduled messages.
@@ -239,6 +251,7 @@ type topicUpdateCmd struct {
 	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  *cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
+	Force           bool           `help:"${force_update_help}" env:"-"`
 	cleanupFlags
 }
 
@@ -246,14 +259,12 @@ type topicUpdateCmd struct {
 func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
 	req := &tapedeckv1.UpdateTopicRequest{
 		Topic: c.Name, Partitions: c.Partitions, RetentionBytes: (*uint64)(c.RetentionBytes),
-		MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas, Cleanup: c.request(),
+		MaxMessageBytes: (*uint32)(c.MaxMessageBytes), Replicas: c.Replicas, Cleanup: c.request(), Force: c.Force,
 	}
-	if c.Retention != nil {
-		req.RetentionTime = durationpb.New(*c.Retention)
+	if err := refuseZeroRetention(c.Retention, c.LocalRetention); err != nil {
+		return err
 	}
-	if c.LocalRetention != nil {
-		req.LocalRetentionTime = durationpb.New(*c.LocalRetention)
-	}
+	req.RetentionTime, req.LocalRetentionTime = given(c.Retention), given(c.LocalRetention)
 	if len(c.requested) == 0 {
 		return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
 			"--replicas, --retention-bytes, --max-message-bytes or a compaction setting such as --cleanup")
@@ -265,11 +276,7 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 			warn(p.std, resp.GetWarnings())
 			return resp, err
 		})
-	if err == nil && c.Retention != nil && *c.Retention == 0 {
-		p.std.Notef("--retention 0 keeps the current value; use --retention forever to remove the time limit")
-	}
 	if err == nil && c.Partitions != nil {
-		p.std.Notef("adding partitions moves keys, so a key's new messages may be consumed before its older ones")
 		p.std.Notef("Kafka consumers with auto.offset.reset=latest skip the records that reach the new partitions " +
 			"before they do; tapedeck group reset with --partitions replays those")
 	}

@@ -48,7 +48,7 @@ func isPartitionChosen(v batch.View, key []byte, t *model.Topic, p model.Partiti
 	}
 	// A scheduled or redriven message does not record how it was placed.
 	hasGrown := t.MapVersion > 1
-	return !hasGrown && batch.PartitionFor(key, uint32(len(t.Partitions))) != p
+	return !hasGrown && batch.PartitionIn(t, key) != p
 }
 
 // exporter writes messages to stdout and a report to stderr.

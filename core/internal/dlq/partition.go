@@ -11,7 +11,7 @@ import (
 )
 
 // AttributePlacedBy is "publisher" in the dead letter of a message whose publisher chose another partition than the
-// hash of its key would have, as Kafka clients do.
+// hash of its key would have, as some Kafka clients do.
 const AttributePlacedBy = deadletter.NativePrefix + placedBy
 
 // Publisher is the value of AttributePlacedBy.
@@ -23,14 +23,14 @@ const placedBy = "placed-by"
 func IsPlacedByPublisher(v batch.View, key []byte, t *model.Topic, p model.Partition) bool {
 	// The batches of an outbox have no map version, although the hash may have placed them.
 	mayBeHashed := v.MapVersion() != 0 || outbox.Made(v)
-	return len(key) > 0 && !mayBeHashed && batch.PartitionFor(key, uint32(len(t.Partitions))) != p
+	return len(key) > 0 && !mayBeHashed && batch.PartitionIn(t, key) != p
 }
 
 // ReturnPartition returns the partition of a dead letter with a key in its original topic: the one that holds the other
 // messages of that key.
 func ReturnPartition(letter *batch.Message, t *model.Topic) model.Partition {
 	count := uint32(len(t.Partitions))
-	hashed := batch.PartitionFor(letter.Key, count)
+	hashed := batch.PartitionIn(t, letter.Key)
 	number, err := strconv.ParseUint(deadletter.Native(letter.Attributes, "partition"), 10, 32)
 	if err != nil || uint32(number) >= count {
 		return hashed
@@ -47,7 +47,7 @@ func ReturnPartition(letter *batch.Message, t *model.Topic) model.Partition {
 	// Letters of earlier releases and of copies lack the attribute. The catalog does not keep the earlier partition
 	// counts, so any of them may have placed the key.
 	for earlier := uint32(origin) + 1; earlier < count; earlier++ {
-		if batch.PartitionFor(letter.Key, earlier) == origin {
+		if batch.PartitionFor(letter.Key, earlier, t.KeyHash) == origin {
 			return hashed
 		}
 	}

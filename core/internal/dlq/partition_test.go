@@ -12,7 +12,8 @@ import (
 func TestReturnPartition(t *testing.T) {
 	// The hash puts this key into partition 1 of 2, and into 3 of 4.
 	var key []byte
-	for i := 0; key == nil || batch.PartitionFor(key, 4) != 3 || batch.PartitionFor(key, 3) == 2; i++ {
+	among := func(count uint32) model.Partition { return batch.PartitionFor(key, count, model.XXH64) }
+	for i := 0; key == nil || among(4) != 3 || among(3) == 2; i++ {
 		key = fmt.Append(nil, i)
 	}
 	placed := batch.Attribute{Name: AttributePlacedBy, Value: Publisher}

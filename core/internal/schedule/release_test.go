@@ -51,7 +51,7 @@ func TestMessageGoesToItsPartitionOnceTheCatalogHasIt(t *testing.T) {
 	n.run(time.Second)
 	log.expect(2)
 	first, second := log.sent[0].Partition, log.sent[1].Partition
-	if first != 63 || second != batch.PartitionFor(key, 64) {
+	if first != 63 || second != batch.PartitionFor(key, 64, model.XXH64) {
 		t.Errorf("the messages went to the partitions %d and %d", first, second)
 	}
 }

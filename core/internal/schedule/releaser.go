@@ -221,7 +221,7 @@ func (r *Releaser) release(h group.Host) bool {
 		if m.HasPartition {
 			to.Partition = m.Partition
 		} else if len(m.Key) > 0 {
-			to.Partition = batch.PartitionFor(m.Key, partitions)
+			to.Partition = batch.PartitionIn(topic, m.Key)
 		}
 		if uint32(to.Partition) >= partitions { // this node's catalog is behind
 			break

@@ -22,8 +22,8 @@ type Cluster interface {
 	// Tag returns the attribute by which the filters of the load select, or "".
 	Tag(m *batch.Message) string
 
-	// PartitionsAreFixed reports whether topics never grow, so that a key determines its partition.
-	PartitionsAreFixed() bool
+	// KeyHash returns a topic's hash, if that is known and the topic never grows: a key then determines its partition.
+	KeyHash(topic string) (hash model.KeyHash, isFixed bool)
 	// RetentionIsFixed reports whether MinRetention assumes that a topic's retention never changes.
 	RetentionIsFixed() bool
 	// MinRetention is how long a new topic keeps each message. It is called once per request.

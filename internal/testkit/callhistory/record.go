@@ -129,6 +129,7 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 		first int // of its messages in the request
 	}
 	var parts []part
+	hash, isFixed := r.Cluster.KeyHash(c.Topic)
 	for i := range c.Messages {
 		m := &c.Messages[i]
 		p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: c.Producer, Epoch: c.Epoch,
@@ -136,8 +137,8 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 			Messages: []checker.Published{r.published(m)}}
 		switch {
 		case c.HasPartition:
-		case len(m.Key) > 0 && r.Cluster.PartitionsAreFixed():
-			p.Partition = batch.PartitionFor(m.Key, partitions)
+		case len(m.Key) > 0 && isFixed:
+			p.Partition = batch.PartitionFor(m.Key, partitions, hash)
 		default:
 			p.AnyPartition = true
 		}

@@ -72,7 +72,8 @@ func (c *cluster) must(q call.Client) call.ClientResult {
 	return r.result
 }
 
-func admin(q call.Request) call.Client { return &call.Admin{Request: q} }
+// admin forces the change, because contracts reorder and delete messages on purpose.
+func admin(q call.Request) call.Client { return &call.Admin{Request: q, Force: true} }
 
 // admin changes the metadata and gives all nodes time to apply the change.
 func (c *cluster) admin(q call.Request) {

@@ -41,7 +41,7 @@ func (g *Generator) withOptions(q call.Request, creation, subscription bool) cal
 	if g.option("options") {
 		q = &call.WithOptions{Request: q, Options: g.options(creation, subscription)}
 	}
-	return &call.Admin{Request: q}
+	return &call.Admin{Request: q, Force: true} // the model adds partitions whatever the backlog
 }
 
 func (g *Generator) topicSettings(valid bool) model.TopicSettings {

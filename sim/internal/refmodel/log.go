@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -158,7 +156,7 @@ func (s *step) publish(q *call.Publish) {
 		switch {
 		case q.HasPartition:
 		case len(m.Key) > 0:
-			p = model.Partition(xxhash.Sum64(m.Key) % uint64(len(t.logs)))
+			p = batch.PartitionFor(m.Key, uint32(len(t.logs)), model.Murmur2)
 		case n.id != 0:
 			p = 0
 			s.refuseIf(len(t.logs) > 1, model.InvalidArgument)

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -46,7 +44,7 @@ func (p *pending) partition(t *topic) (model.Partition, bool) {
 	if p.HasPartition || len(p.Key) == 0 || p.anyPartition {
 		return p.Partition, p.HasPartition
 	}
-	return model.Partition(xxhash.Sum64(p.Key) % uint64(len(t.logs))), true
+	return batch.PartitionFor(p.Key, uint32(len(t.logs)), model.Murmur2), true
 }
 
 func (t *topic) pendingID(id string) *pending {

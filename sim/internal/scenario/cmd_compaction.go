@@ -18,7 +18,7 @@ func (s *scenario) compact(c *command) {
 		cleanup.Policy = model.CleanupCompactDelete
 	}
 	s.demand(c, &call.Admin{Request: &call.WithOptions{Request: &call.UpdateTopic{Name: name},
-		Options: call.Options{Cleanup: cleanup}}})
+		Options: call.Options{Cleanup: cleanup}}, Force: true})
 	for _, n := range s.World.Nodes {
 		if !n.Up || n.Host.Shard().Catalog() == nil {
 			continue

@@ -45,9 +45,10 @@ func (s *scenario) planTopic(c *command) {
 // update TOPIC [partitions=N] [retention=DURATION] [bytes=N] [local=DURATION] [message_bytes=N]
 func (s *scenario) update(c *command) {
 	name, parts := c.arg("topic"), uint32(c.num("partitions", 0))
-	s.tell(c, &call.Admin{Request: &call.UpdateTopic{Name: name, Partitions: parts, Settings: model.TopicSettings{
+	update := &call.UpdateTopic{Name: name, Partitions: parts, Settings: model.TopicSettings{
 		RetentionTime: c.duration("retention", 0), RetentionBytes: c.num("bytes", 0),
-		LocalRetentionTime: c.duration("local", 0), MaxMessageBytes: uint32(c.num("message_bytes", 0))}}})
+		LocalRetentionTime: c.duration("local", 0), MaxMessageBytes: uint32(c.num("message_bytes", 0))}}
+	s.tell(c, &call.Admin{Request: update, Force: true}) // a scenario stages its hazards on purpose
 	for i := range s.World.Opts.Topics {
 		if t := &s.World.Opts.Topics[i]; t.Name == name && parts > t.Partitions {
 			t.Partitions = parts

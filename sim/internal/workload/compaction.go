@@ -74,7 +74,7 @@ func (k *compactionLoad) setPolicy(compact bool) {
 		cleanup = model.Cleanup{Policy: model.CleanupDelete}
 	}
 	q := &call.Admin{Request: &call.WithOptions{Request: &call.UpdateTopic{Name: k.topic},
-		Options: call.Options{Cleanup: cleanup}}}
+		Options: call.Options{Cleanup: cleanup}}, Force: true}
 	k.busy = true
 	k.Ask(q, 3*time.Second, func(_ call.ClientResult, err *model.Error) {
 		if err == nil {
@@ -272,7 +272,7 @@ func (r *Runner) keyIn(topic string, p model.Partition, name string) []byte {
 	partitions := max(r.partitions(topic), uint32(p)+1)
 	for i := 0; ; i++ {
 		key := fmt.Appendf(nil, "%s-%d", name, i)
-		if batch.PartitionFor(key, partitions) == p {
+		if batch.PartitionFor(key, partitions, r.World.KeyHashes[topic]) == p {
 			return key
 		}
 	}

@@ -395,7 +395,7 @@ func (o *operator) partitions(s *random.Stream) func() {
 		return nil
 	}
 	o.r.World.Probe("operator adds a partition")
-	o.try(&call.Admin{Request: &call.UpdateTopic{Name: t.Name, Partitions: t.Partitions + 1}},
+	o.try(&call.Admin{Request: &call.UpdateTopic{Name: t.Name, Partitions: t.Partitions + 1}, Force: true},
 		func(*model.Error) { o.count(i) })
 	return nil
 }

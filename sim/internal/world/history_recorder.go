@@ -54,7 +54,10 @@ func (c simulatedCluster) Decode(v batch.View) ([]batch.Message, error) { return
 
 func (simulatedCluster) Tag(m *batch.Message) string { return config.TagOf(m) }
 
-func (c simulatedCluster) PartitionsAreFixed() bool { return c.World.Opts.Operator.Partitions == 0 }
+func (c simulatedCluster) KeyHash(topic string) (model.KeyHash, bool) {
+	hash, isKnown := c.World.KeyHashes[topic]
+	return hash, isKnown && c.World.Opts.Operator.Partitions == 0
+}
 
 func (c simulatedCluster) RetentionIsFixed() bool { return c.World.Opts.Operator.Retention == 0 }
 

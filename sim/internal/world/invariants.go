@@ -331,6 +331,7 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 		v.w.checkPlacement(m.Cluster(), m.Catalog())
 		for _, t := range m.Catalog().Topics() {
 			v.retention.observeTopic(t)
+			v.w.KeyHashes[t.Name] = t.KeyHash
 		}
 		v.losses.observeCatalog(m.Catalog())
 		v.compaction.observeCatalog(m.Catalog(), view.Applied)

@@ -58,6 +58,7 @@ type World struct {
 	stoppedCatalog call.Catalog
 	Versions       Versions
 	Objects        *Objects
+	KeyHashes      map[string]model.KeyHash // of the topics that any node has applied
 	Placement      Placement
 	FlagMistake    FlagMistake
 	clockFaults    clockFaults
@@ -107,6 +108,7 @@ func New(o config.Options, see View) *World {
 	w.Invariants = newInvariants(w)
 	w.Versions = newVersions(w)
 	w.Objects = newObjects(w)
+	w.KeyHashes = map[string]model.KeyHash{}
 	w.Trace.world, w.Trace.film = w, see.Film
 	w.Net = simnet.New(netOptions(o.Network), outside{w}, play.Stream(o.Seed, "network").Rand)
 	clocks := play.Stream(o.Seed, "clocks")

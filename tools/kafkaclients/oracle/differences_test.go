@@ -92,6 +92,10 @@ var differences = append(shareDifferences, []difference{
 	{subject: "`cleanup.policy`", diverges: true, isRare: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`cleanup\.policy" (Value:""|Op:SUBTRACT)`)
 	}},
+	// A tombstone would miss the value that its key has left in another partition.
+	{subject: "Adding partitions", diverges: true, isRare: true, explains: func(m mismatch) bool {
+		return m.at(`^CreatePartitions`) && m.ours == code(kerr.PolicyViolation)
+	}},
 	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
 	{subject: "`min.insync.replicas`", diverges: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`min\.insync`) || (m.at(`Source$|ConfigSynonyms$`) && matches(`/min.insync.replicas`, m.within))

@@ -1,7 +1,9 @@
-// XXH64 with seed 0. The maintained npm packages use WebAssembly, which would force every page that
-// uses this client to relax its content security policy.
+// The hashes by which topics place keys. The maintained npm packages for XXH64 use WebAssembly, which would force
+// every page that uses this client to relax its content security policy. Kafka's murmur2 exists only in its clients.
 
+import { KeyHash } from "./api.js";
 import { integer } from "./check.js";
+import { invalid } from "./errors.js";
 import { toBytes } from "./message.js";
 
 const prime1 = 0x9e3779b185ebca87n;
@@ -14,7 +16,7 @@ const u64 = (n: bigint) => BigInt.asUintN(64, n);
 const rotate = (n: bigint, bits: bigint) => u64(n << bits) | (u64(n) >> (64n - bits));
 const round = (sum: bigint, input: bigint) => u64(rotate(sum + input * prime2, 31n) * prime1);
 
-/** Returns the hash that the broker and all clients use for a message key. */
+/** XXH64 with seed 0. It tells keys apart in every topic, and places them in older ones. */
 export function keyHash(key: string | Uint8Array): bigint {
   const bytes = toBytes("key", key);
   const view = new DataView(bytes.buffer);
@@ -40,7 +42,31 @@ export function keyHash(key: string | Uint8Array): bigint {
   return hash ^ (hash >> 32n);
 }
 
-/** Returns the partition of a non-empty key in a topic with the given number of partitions. */
-export function partitionFor(key: string | Uint8Array, partitions: number): number {
-  return Number(keyHash(key) % BigInt(integer("partitions", partitions, 1)));
+/** The 32-bit MurmurHash2 with Kafka's seed. */
+function murmur2(bytes: Uint8Array): number {
+  const mix = (n: number) => Math.imul(n, 0x5bd1e995);
+  const view = new DataView(bytes.buffer);
+  let hash = 0x9747b28c ^ bytes.length;
+  let at = 0;
+  for (; at + 4 <= bytes.length; at += 4) {
+    const word = mix(view.getInt32(at, true));
+    hash = mix(hash) ^ mix(word ^ (word >>> 24));
+  }
+  if (at < bytes.length) hash = mix(bytes.subarray(at).reduce((sum, byte, i) => sum ^ (byte << (8 * i)), hash));
+  hash = mix(hash ^ (hash >>> 13));
+  return hash ^ (hash >>> 15);
+}
+
+/** Returns the partition of a non-empty key. `admin.getTopic` reports a topic's `partitions` and `keyHash`. */
+export function partitionFor(key: string | Uint8Array, partitions: number, hash: KeyHash): number {
+  const count = integer("partitions", partitions, 1);
+  switch (hash) {
+    case KeyHash.MURMUR2:
+      return (murmur2(toBytes("key", key)) & 0x7fffffff) % count;
+    case KeyHash.XXH64:
+    case KeyHash.UNSPECIFIED:
+      return Number(keyHash(key) % BigInt(count));
+    default:
+      throw invalid("keyHash", "must be the one that getTopic reports");
+  }
 }

@@ -1,7 +1,7 @@
 export { Code } from "@connectrpc/connect";
 export { Client, type FetchOptions, type FetchResult, type PauseOptions, type SkipOptions } from "./client.js";
 export { TapedeckError } from "./errors.js";
-export { keyHash, partitionFor } from "./hash.js";
+export { partitionFor } from "./hash.js";
 export { Message, type OutgoingMessage } from "./message.js";
 export type {
   BatchOptions,

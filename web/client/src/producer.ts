@@ -201,7 +201,7 @@ export class Producer {
     const count = this.#topic.partitions.length;
     const number = integer(
       "partition",
-      requested ?? (key.length > 0 ? partitionFor(key, count) : this.#keylessPartition % count),
+      requested ?? (key.length > 0 ? partitionFor(key, count, this.#topic.keyHash) : this.#keylessPartition % count),
       0,
       count - 1,
     );
@@ -322,8 +322,9 @@ export class Producer {
         reason: "NOT_SENT",
       });
     }
-    const { name, topicId } = this.#topic;
-    const request = { topic: name, topicId, partition: partition.number, messages: batch.map(({ wire }) => wire) };
+    const { name, topicId, keyHash } = this.#topic;
+    const messages = batch.map(({ wire }) => wire);
+    const request = { topic: name, topicId, keyHash, partition: partition.number, messages };
     let start = false;
     // Only the new ID of a forgotten name can be fenced. A batch keeps its ID over all attempts.
     if (partition.identity?.id !== this.#identities.newest.id) partition.needsEpoch = true;

@@ -4,7 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range } from "../../testing/cluster.js";
-import { Mode, type PullRequest } from "../src/api.js";
+import { KeyHash, Mode, type PullRequest } from "../src/api.js";
 import { Client, partitionFor, type Delivery, type Subscriber } from "../src/index.js";
 
 let cluster: Cluster;
@@ -138,7 +138,7 @@ for (const [name, mode] of Object.entries(modes)) {
     await publish(32);
     const [slow] = started;
     const waitsForSlow = (i: number) => {
-      if (name === "ordered") return partitionFor(`${i % keys}`, partitions) === slow.partition;
+      if (name === "ordered") return partitionFor(`${i % keys}`, partitions, KeyHash.MURMUR2) === slow.partition;
       return name === "shared" ? i === slow.json() : `${i % keys}` === slow.keyText();
     };
     const sorted = () => numbers(handled).sort((a, b) => a - b);

@@ -9,12 +9,12 @@ import { ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { build, type Rolldown } from "vite";
 import { Cluster, range, root } from "../../testing/cluster.js";
-import { AckResponseSchema, CleanupPolicy, Mode, type AckRequest } from "../src/api.js";
+import { AckResponseSchema, CleanupPolicy, KeyHash, Mode, type AckRequest } from "../src/api.js";
 import type { OpenProducerRequest, OpenProducerResponse } from "../src/api.js";
 import { Connection } from "../src/connection.js";
 import { TapedeckError } from "../src/errors.js";
 import { ErrorInfoSchema, RetryInfoSchema } from "../src/gen/google/rpc/error_details_pb.js";
-import { Client, Code, keyHash, partitionFor, type ClientOptions, type Delivery, type Producer } from "../src/index.js";
+import { Client, Code, partitionFor, type ClientOptions, type Delivery, type Producer } from "../src/index.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -63,10 +63,22 @@ for (const [name, later, want] of [
 test("key hashes match the vectors shared with Go", () => {
   const vectors = JSON.parse(readFileSync(join(root, "core/batch/testdata/key_hashes.json"), "utf8"));
   expect(vectors.length).toBeGreaterThan(10);
-  for (const { keyHex, hash, partitions, partition } of vectors) {
+  for (const { keyHex, partitions, partition, murmur2Partition } of vectors) {
     const key = Buffer.from(keyHex, "hex");
-    expect([keyHash(key), partitionFor(key, partitions)]).toEqual([BigInt(`0x${hash}`), partition]);
+    expect(partitionFor(key, partitions, KeyHash.XXH64)).toBe(partition);
+    expect(partitionFor(key, partitions, KeyHash.MURMUR2)).toBe(murmur2Partition);
   }
+});
+
+test("a new topic places keys as Java's client does, and does not grow over a backlog", async () => {
+  const topic = "placed";
+  await client.admin.createTopic({ name: topic, partitions: 8 });
+  await client.admin.createSubscription({ topic, name: "s" });
+  const producer = await client.producer(topic);
+  for (const [key, partition] of Object.entries({ a: 4, bo: 4, ada: 5, lamp: 4, chair: 4, "customer-42": 1 }))
+    expect(await producer.publish({ key, payload: "v" })).toMatchObject({ partition });
+  await expect(client.admin.updateTopic({ topic, partitions: 9 })).rejects.toThrow(/backlog of 6/);
+  await client.admin.updateTopic({ topic, partitions: 9, force: true });
 });
 
 test.describe("calls", () => {

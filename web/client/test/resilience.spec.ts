@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Code, ConnectError, type Interceptor } from "@connectrpc/connect";
 import { expect, test } from "@playwright/test";
 import { Cluster, range } from "../../testing/cluster.js";
-import { Mode, Permission } from "../src/api.js";
+import { KeyHash, Mode, Permission } from "../src/api.js";
 import { Client, partitionFor, type ClientOptions } from "../src/index.js";
 
 const adminToken = "a".repeat(32);
@@ -43,7 +43,9 @@ async function followRecreation(client: Client, warm: boolean): Promise<void> {
     await client.admin.deleteTopic({ topic, force: true });
     await client.admin.createTopic({ name: topic, partitions, replicas: 1 });
     const results = await publish();
-    expect(results.map(({ partition }) => partition)).toEqual(keys.map((key) => partitionFor(key, partitions)));
+    expect(results.map(({ partition }) => partition)).toEqual(
+      keys.map((key) => partitionFor(key, partitions, KeyHash.MURMUR2)),
+    );
     for (const number of range(partitions)) {
       const offsets = results.filter(({ partition }) => partition === number).map(({ offset }) => Number(offset));
       expect(offsets).toEqual(range(offsets.length));

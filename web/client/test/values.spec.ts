@@ -4,6 +4,7 @@ import { setTimeout } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "@playwright/test";
 import { Cluster, range } from "../../testing/cluster.js";
+import { KeyHash } from "../src/api.js";
 import { Client, Code, partitionFor, type Delivery, type Message, type Producer } from "../src/index.js";
 
 let cluster: Cluster;
@@ -77,18 +78,18 @@ test("a received message is routed by its key, unless the program sets a partiti
   const source = await setUp(6);
   const { topic, producer } = await setUp(0, 4);
   const received = await source.stored();
-  const byKey = received.map(({ key }) => partitionFor(key, 4));
+  const byKey = received.map(({ key }) => partitionFor(key, 4, KeyHash.MURMUR2));
   const partitionsOf = (publish: (message: Message) => Promise<{ partition: number }>): Promise<number[]> =>
     Promise.all(received.map(async (message) => (await publish(message)).partition));
   expect(await partitionsOf((m) => producer.publish({ ...m, attributes: { hop: "1" } }))).toEqual(byKey);
   expect(await partitionsOf((m) => producer.publish(untyped(m)))).toEqual(byKey);
   expect(await partitionsOf((m) => producer.publish({ ...m, partition: m.partition }))).toEqual([0, 0, 0, 0, 0, 0]);
 
-  const moved = received.find(({ key }) => partitionFor(key, 4) !== 0)!;
+  const moved = received.find(({ key }) => partitionFor(key, 4, KeyHash.MURMUR2) !== 0)!;
   await client.schedule(topic, { ...moved, payload: "scheduled", delayMs: 0 });
   for await (const message of await client.tail(topic, { from: "earliest" })) {
     if (message.text() !== "scheduled") continue;
-    expect(message.partition).toBe(partitionFor(moved.key, 4));
+    expect(message.partition).toBe(partitionFor(moved.key, 4, KeyHash.MURMUR2));
     break;
   }
 });
@@ -229,6 +230,7 @@ test("a mistaken option fails at the call, and moves no cursor", async () => {
     [() => client.subscribe(subscription, { onError: untyped(console) }), /^onError must be a function/],
     [() => client.subscribe(subscription, { maxExtensionMs: 0.5 }), /^maxExtensionMs must be/],
     [() => seek("latest", { partitions: [] }), /^partitions must be/],
+    [() => partitionFor("k", 4, untyped(undefined)), /^keyHash must be/],
     [() => seek("latest", { partitions: null }), /^partitions must be/],
     [() => seek("latest", [1]), /^seek.* must be a plain object.*Array$/],
     [() => seek(null), /^target must be/],
@@ -243,7 +245,7 @@ test("a mistaken option fails at the call, and moves no cursor", async () => {
     [() => client.dismissDeadLetters(topic, { message: untyped(null) }), /^message must be/],
     [() => client.fetch(topic, { partition: 0, offset: untyped(2 ** 53) }), /^offset must be/],
     [() => client.tail(topic, { from: { positions: [untyped({ partition: 0 })] } }), /^from must be/],
-    [() => partitionFor("k", -4), /^partitions must be/],
+    [() => partitionFor("k", -4, KeyHash.MURMUR2), /^partitions must be/],
   ]);
   const { lag, pause } = await client.admin.getSubscription({ subscription });
   expect({ lag, pause }).toEqual({ lag: 2n, pause: undefined });

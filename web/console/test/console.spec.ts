@@ -583,6 +583,20 @@ test("search by text, key, attribute and time; continue and cancel", async ({ pa
   await expect(progress).toHaveText("Searched 150 of 150 messages; 1 shown");
 });
 
+test("adding partitions over a backlog is refused until it is forced", async ({ page }) => {
+  await client.admin.createTopic({ name: "grown" });
+  await client.admin.createSubscription({ topic: "grown", name: "charge" });
+  await (await client.producer("grown")).publish({ key: "ann", payload: "lamp" });
+  await open(page, "/topics/grown/settings");
+  await fillDialog(page, "Edit", { Partitions: "2" });
+  await page.getByLabel("Change which partition each key maps to.").check();
+  await button(page, "Save").click();
+  await expect(page.getByRole("dialog")).toContainText("backlog of 1 in subscription grown/charge");
+  await page.getByLabel("Force the change").check();
+  await button(page, "Save").click();
+  await expect.poll(async () => (await client.admin.getTopic({ topic: "grown" })).partitions.length).toBe(2);
+});
+
 test("edit settings, and replay to an offset and a snapshot", async ({ page }) => {
   await client.admin.createTopic({ name: "stock", partitions: 2 });
   await client.admin.createSubscription({ topic: "stock", name: "count" });

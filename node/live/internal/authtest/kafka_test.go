@@ -81,7 +81,7 @@ var kafkaRules = map[kmsg.Key]struct {
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t2", NumPartitions: 1, ReplicationFactor: 1}}}, 0},
 	kmsg.DeleteTopics: {"manage", &kmsg.DeleteTopicsRequest{TopicNames: []string{"tx"}}, kafka.UnknownTopicOrPartition},
 	kmsg.CreatePartitions: {"manage", &kmsg.CreatePartitionsRequest{ValidateOnly: true,
-		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}}, 0},
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}}, kafka.PolicyViolation}, // by its backlog
 	kmsg.DeleteRecords: {"manage", &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
 		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{}}}}}, 0},
 	kmsg.DescribeConfigs: {describe, &kmsg.DescribeConfigsRequest{

@@ -18,7 +18,7 @@ func TestARedrivenRecordReturnsToItsPartition(t *testing.T) {
 	must(c.native.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{Topic: "u", Name: "s",
 		MaxDeliveryAttempts: 1, DeadLetterTopic: "dead"}))
 	record := kmsg.Record{Key: []byte("ann"), Value: []byte("v")}
-	hashed := client.PartitionFor(record.Key, 2)
+	hashed := client.PartitionFor(record.Key, 2, tapedeckv1.KeyHash_KEY_HASH_MURMUR2)
 	chosen := 1 - hashed
 	c.produce(kafkatest.Produce("u", int32(chosen), kafkatest.Codec{}.Batch(0, record)), 0, 0)
 	must(c.native.SkipMessage(ctx,

@@ -19,13 +19,17 @@ func adminError(err *model.Error) *kafka.Error {
 	return &kafka.Error{Code: kafka.AdminCode(err), Message: err.Message}
 }
 
-// apply makes a change to a topic. With validateOnly it only checks the caller's permission.
+// apply makes a change to a topic. With validateOnly it only checks the caller's permission, and that an update
+// would reorder or delete no messages.
 func (r *request) apply(topic string, change call.Request, validateOnly bool) *kafka.Error {
 	if !validateOnly {
 		return adminError(r.change(change))
 	}
 	check := &call.CheckAccess{Permission: auth.Manage, Resource: topic, Action: r.header.key.Name()}
 	_, err := submit[*auth.Policy](r.ctx, r, check, 0)
+	if _, updates := call.Unwrap(change).(*call.UpdateTopic); updates && err == nil {
+		_, err = submit[*call.Done](r.ctx, r, &call.Admin{Request: change, CheckOnly: true}, 0)
+	}
 	return adminError(err)
 }
 

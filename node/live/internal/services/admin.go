@@ -102,11 +102,12 @@ func (n admin) UpdateTopic(
 	if failure = cmp.Or(failure, invalid); failure != nil {
 		return nil, n.WireError(failure)
 	}
-	version, err := n.change(ctx, withCleanup(topicUpdate(c), cleanup))
+	update := &call.Admin{Request: withCleanup(topicUpdate(c), cleanup), Force: req.GetForce()}
+	done, err := askFor[*call.Done](ctx, n.Dispatcher, update)
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.UpdateTopicResponse{MapVersion: version,
+	return &tapedeckv1.UpdateTopicResponse{MapVersion: done.MapVersion,
 		Warnings: n.changeWarnings(ctx, c.Name, c.Settings, cleanup)}, nil
 }
 

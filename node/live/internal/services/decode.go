@@ -50,6 +50,7 @@ func toPublish(req *tapedeckv1.PublishRequest) (*call.Publish, *model.Error) {
 		Partition:    model.Partition(req.GetPartition()),
 		NoForward:    req.GetNoForward(),
 		TopicID:      model.TopicID(req.GetTopicId()),
+		KeyHash:      toKeyHash(req.GetKeyHash()),
 	}
 	if p := req.GetProducer(); p != nil {
 		if p.GetId() == 0 || p.GetEpoch() == 0 {
@@ -92,7 +93,7 @@ func attributes(m map[string]string) []batch.Attribute {
 func toPublishBatch(req *tapedeckv1.PublishBatchRequest) *call.PublishBatch {
 	return &call.PublishBatch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Batch: req.GetBatch(), Start: req.GetStart(),
-		NoForward: req.GetNoForward(), TopicID: model.TopicID(req.GetTopicId()),
+		NoForward: req.GetNoForward(), TopicID: model.TopicID(req.GetTopicId()), KeyHash: toKeyHash(req.GetKeyHash()),
 	}
 }
 
@@ -394,4 +395,11 @@ func pushSourceOptions(source string) call.Options {
 		return call.Options{RemoveLabels: []string{model.PushSourceLabel}}
 	}
 	return call.Options{Labels: model.Labels{{Key: model.PushSourceLabel, Value: source}}}
+}
+
+func toKeyHash(hash tapedeckv1.KeyHash) model.KeyHash {
+	if hash == tapedeckv1.KeyHash_KEY_HASH_MURMUR2 {
+		return model.Murmur2
+	}
+	return model.XXH64
 }

@@ -253,7 +253,7 @@ func fromTopic(t *model.Topic) *tapedeckv1.Topic {
 		RetentionTime: span(retention(t)), RetentionBytes: t.Settings.RetentionBytes,
 		LocalRetentionTime: span(t.Settings.LocalRetentionTime), MaxMessageBytes: maxMessageBytes(t),
 		Owner: t.Owner, CreateTime: wall(t.Created), Labels: t.Labels.Map(), ExtendedRetentionTime: extendedRetention(t),
-		Cleanup: fromCleanup(t.Cleanup),
+		Cleanup: fromCleanup(t.Cleanup), KeyHash: fromKeyHash(t.KeyHash),
 	}
 }
 
@@ -287,7 +287,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		RetentionBytes: t.RetentionBytes, LocalRetentionTime: t.LocalRetentionTime,
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
-		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup,
+		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, KeyHash: t.KeyHash,
 		Warnings:          slices.Concat(cleanupWarnings(r), partitionWarnings(r.Partitions), scheduledWarnings(r)),
 		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
 		LogAppendTime:     r.Topic.Settings.TimestampType == model.LogAppendTime,
@@ -495,4 +495,11 @@ func deliveryError(p *call.SubscriptionPartition) *model.Error {
 		return nil // the limit holds nothing back
 	}
 	return model.Errorf(model.ResourceExhausted, "%s", p.Waits)
+}
+
+func fromKeyHash(hash model.KeyHash) tapedeckv1.KeyHash {
+	if hash == model.Murmur2 {
+		return tapedeckv1.KeyHash_KEY_HASH_MURMUR2
+	}
+	return tapedeckv1.KeyHash_KEY_HASH_XXH64
 }

@@ -62,7 +62,8 @@ interface EditProps<S extends Settings> {
   settings: S;
   /** Names a loss that the changes cause. The user must confirm it. */
   loss?: (changes: Changes<S>) => string | false;
-  save: (changes: Changes<S>) => Promise<unknown>;
+  /** `force` says that the user has read the node's refusal of these changes, and insists. */
+  save: (changes: Changes<S>, force: boolean) => Promise<unknown>;
 }
 
 function EditAction({ name, children }: { name: string; children: ReactNode }) {
@@ -78,6 +79,7 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
   const [initial] = useState(settings);
   const [edits, setEdits] = useState<Record<string, string>>({});
   const [confirmed, setConfirmed] = useState("");
+  const [override, setOverride] = useState<{ edits: Record<string, string>; force: boolean }>();
   const texts = Object.fromEntries(Object.entries(initial).map(([field, { text }]) => [field, edits[field] ?? text]));
   const shown = Object.entries(initial).filter(([, { hidden }]) => !hidden?.(texts));
   const edited = shown.filter(([field, { text }]) => texts[field] !== text);
@@ -91,6 +93,7 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
     }
   }
   const warning = loss?.(changes as Changes<S>) || "";
+  const isRefused = override?.edits === edits;
   return (
     <FormDialog
       title={`Edit ${name}`}
@@ -99,7 +102,12 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
       disabled={edited.length === 0 || (!!warning && warning !== confirmed)}
       onSubmit={async () => {
         if (problem) throw new Error(problem);
-        await save(changes as Changes<S>);
+        try {
+          await save(changes as Changes<S>, isRefused && override.force);
+        } catch (error) {
+          if (String(error).includes("pass force")) setOverride({ edits, force: false });
+          throw error;
+        }
         return `Updated ${name}`;
       }}
     >
@@ -133,6 +141,18 @@ function EditDialog<S extends Settings>({ name, settings, loss, save }: EditProp
               onChange={(event) => setConfirmed(event.target.checked ? warning : "")}
             />
             {warning}
+          </label>
+        </Notice>
+      )}
+      {isRefused && (
+        <Notice tone="warn">
+          <label className="row">
+            <input
+              type="checkbox"
+              checked={override.force}
+              onChange={(event) => setOverride({ edits, force: event.target.checked })}
+            />
+            Force the change, although it can reorder or delete messages.
           </label>
         </Notice>
       )}
@@ -204,7 +224,7 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
             .filter(Boolean)
             .join(" ")
         }
-        save={({ policy, tombstoneRetention, minCompactionLag, maxCompactionLag, ...changes }) => {
+        save={({ policy, tombstoneRetention, minCompactionLag, maxCompactionLag, ...changes }, insists) => {
           const cleanup = {
             policy: policy && policies[policy],
             tombstoneRetention,
@@ -212,7 +232,14 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
             maxCompactionLag,
           };
           const changed = Object.values(cleanup).some(Boolean);
-          return client.admin.updateTopic({ topic: topic.name, ...changes, cleanup: changed ? cleanup : undefined });
+          // The user has confirmed what a new policy deletes, but knows of a backlog only from the refusal.
+          const force = insists || changes.partitions === undefined;
+          return client.admin.updateTopic({
+            topic: topic.name,
+            ...changes,
+            cleanup: changed ? cleanup : undefined,
+            force,
+          });
         }}
       />
     </EditAction>

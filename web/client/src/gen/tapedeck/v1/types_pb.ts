@@ -4,15 +4,15 @@
 // @generated from file tapedeck/v1/types.proto (package tapedeck.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file tapedeck/v1/types.proto.
  */
 export const file_tapedeck_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("Chd0YXBlZGVjay92MS90eXBlcy5wcm90bxILdGFwZWRlY2sudjEiLwoKU2Vla0N1cnNvchIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEIiwKCU5vdExlYWRlchIOCgZsZWFkZXIYASABKAkSDwoHYWRkcmVzcxgCIAEoCUIDWgEtYgZwcm90bzM");
+  fileDesc("Chd0YXBlZGVjay92MS90eXBlcy5wcm90bxILdGFwZWRlY2sudjEiLwoKU2Vla0N1cnNvchIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEIiwKCU5vdExlYWRlchIOCgZsZWFkZXIYASABKAkSDwoHYWRkcmVzcxgCIAEoCSpNCgdLZXlIYXNoEhgKFEtFWV9IQVNIX1VOU1BFQ0lGSUVEEAASEgoOS0VZX0hBU0hfWFhINjQQARIUChBLRVlfSEFTSF9NVVJNVVIyEAJCA1oBLWIGcHJvdG8z");
 
 /**
  * SeekCursor is a subscription's position in one partition.
@@ -67,4 +67,38 @@ export type NotLeader = Message<"tapedeck.v1.NotLeader"> & {
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_types, 1);
+
+/**
+ * KeyHash is the function by which a topic maps keys to partitions. It is fixed when the topic is created.
+ *
+ * @generated from enum tapedeck.v1.KeyHash
+ */
+export enum KeyHash {
+  /**
+   * Nodes before release 0.8.0 report this. Their topics use XXH64.
+   *
+   * @generated from enum value: KEY_HASH_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * XXH64 with seed 0, modulo the partition count. Topics created before cluster version 8 use it.
+   *
+   * @generated from enum value: KEY_HASH_XXH64 = 1;
+   */
+  XXH64 = 1,
+
+  /**
+   * The default partitioner of Kafka's Java client: the low 31 bits of its murmur2, modulo the partition count.
+   *
+   * @generated from enum value: KEY_HASH_MURMUR2 = 2;
+   */
+  MURMUR2 = 2,
+}
+
+/**
+ * Describes the enum tapedeck.v1.KeyHash.
+ */
+export const KeyHashSchema: GenEnum<KeyHash> = /*@__PURE__*/
+  enumDesc(file_tapedeck_v1_types, 0);
 

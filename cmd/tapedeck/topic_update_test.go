@@ -1,0 +1,62 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestPartitionsAreNotAddedOverABacklog(t *testing.T) {
+	t.Parallel()
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
+	s.ok("", "topic create orders --replicas 1")
+	s.ok("", "subscription create orders/charge")
+	s.ok("", "subscription create orders/jobs --mode shared")
+	s.ok("", "subscription create orders/keyed --mode shared --key-ordered")
+	s.ok("", "topic update orders --partitions 2")
+	s.ok("ann:1\nbob:2\n", "pub orders --key-separator :")
+
+	const grow = "topic update orders --partitions 3"
+	s.fails(grow, "backlog of 2 in subscription orders/charge", "Stop the publishers", grow+" --force")
+	s.fails(grow+" --replicas 1", "backlog")
+	s.fails("apply --yes -f "+configFile(t, "topics: [{name: orders, replicas: 1, partitions: 3}]"), grow+" --force")
+	patch, err := http.NewRequestWithContext(t.Context(), http.MethodPatch, s.server+"/v1/topics/orders",
+		strings.NewReader(`{"partitions": 3}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	patch.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(patch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if body, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(body), "backlog of 2") {
+		t.Errorf("PATCH: %s, %s, %v", response.Status, body, err)
+	}
+	s.ok("", "topic create orders", "2 partitions")
+
+	s.ok("", "sub orders/charge --max 2")
+	s.fails(grow, "orders/keyed")
+	s.ok("", "sub orders/keyed --max 2")
+	s.ok("", grow, "partitions: 2 -> 3") // orders/jobs promises no order
+	s.ok("ann:3\n", "pub orders --key-separator :")
+	s.ok("", "topic update orders --partitions 4 --force", "partitions: 3 -> 4")
+}
+
+func TestACompactedTopicKeepsItsKeysThroughAnUpdate(t *testing.T) {
+	t.Parallel()
+	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}
+	for _, topic := range []string{"prices", "stock"} {
+		s.ok("", "topic create "+topic+" --replicas 1 --cleanup compact --retention-bytes 1")
+		s.ok("", "topic update "+topic+" --partitions 2")
+		s.ok("lamp:24\n", "pub "+topic+" --key-separator :")
+		s.fails("topic update "+topic+" --partitions 3", "is compacted and has messages", "new topic", "--force")
+		s.fails("topic update "+topic+" --cleanup compact,delete", "beyond its size limit", "same update")
+	}
+	s.ok("", "topic update prices --cleanup delete --retention-bytes 0")
+	s.fails("topic update prices --cleanup compact --partitions 3", "is compacted and has messages")
+	// The plan has asked about this loss.
+	s.ok("", "apply --yes -f "+configFile(t, "topics: [{name: stock, replicas: 1, partitions: 2, retention-bytes: 1}]"))
+}

@@ -1,0 +1,171 @@
+package gateway
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/model"
+)
+
+// This file refuses the updates of a topic that would reorder or delete messages without naming that effect.
+// The catalog knows neither cursors nor messages, so the checks precede the change and are not atomic with it.
+
+// topicUpdate is the check of one update.
+type topicUpdate struct {
+	g       *Gateway
+	rq      *request
+	asked   *call.UpdateTopic
+	cleanup model.Cleanup // as asked for
+	topic   *model.Topic  // before the update
+}
+
+// check calls then unless it refuses the call. A partition or coordinator that does not respond fails it.
+func (u *topicUpdate) check(c *call.Admin, then func()) {
+	switch r := call.Unwrap(c.Request).(type) {
+	case *call.UpdateTopic:
+		u.asked = r
+	case *call.ResizeTopic:
+		u.asked = &r.UpdateTopic
+	}
+	if w, ok := c.Request.(*call.WithOptions); ok {
+		u.cleanup = w.Cleanup
+	}
+	if c.Force || u.asked == nil || (u.asked.Partitions == 0 && u.cleanup.Policy == 0) {
+		then()
+		return
+	}
+	u.g.refresh(u.rq, func(err *model.Error) {
+		if err != nil {
+			u.g.reply(u.rq, nil, err)
+			return
+		}
+		u.run(then)
+	})
+}
+
+func (u *topicUpdate) run(then func()) {
+	t, exists := u.g.h.Catalog().Topic(u.asked.Name)
+	if !exists || t.IsHidden() || u.asked.Partitions > model.MaxPartitions {
+		then() // the catalog refuses it
+		return
+	}
+	u.topic = t
+	cleanup, invalid := t.Cleanup.Patch(u.cleanup)
+	if invalid != nil {
+		then()
+		return
+	}
+	grows := int(u.asked.Partitions) > len(t.Partitions)
+	var ordered []*model.Subscription
+	if grows {
+		for _, s := range u.g.h.Catalog().SubscriptionsOf(t) {
+			if s.Settings.Mode != model.ModeShared || s.Settings.KeyOrdered {
+				ordered = append(ordered, s)
+			}
+		}
+	}
+	movesCompactedKeys := grows && cleanup.Compacts()
+	startsRetention := t.Cleanup.Policy == model.CleanupCompact && cleanup.Policy != model.CleanupCompact
+	if len(ordered) == 0 && !movesCompactedKeys && !startsRetention {
+		then()
+		return
+	}
+	u.locate(func(logs []*call.Located) {
+		switch {
+		case movesCompactedKeys && countFrom(logs, nil) > 0:
+			u.refuse("is compacted and has messages. More partitions would move keys, and no update or tombstone would "+
+				"replace the value that a key leaves behind. Copy the messages to a new topic with more partitions",
+				u.partitionsFlag())
+		case startsRetention && u.exceededLimit(logs) != "":
+			u.refuse(fmt.Sprintf("has messages beyond its %s, which has no effect under the policy compact. The new "+
+				"policy would delete them, even the latest of a key. Set the limit that you want in the same update",
+				u.exceededLimit(logs)), "--cleanup POLICY")
+		default:
+			u.checkBacklogs(ordered, logs, then)
+		}
+	})
+}
+
+// locate passes the bounds of all partitions to then.
+func (u *topicUpdate) locate(then func([]*call.Located)) {
+	logs := make([]*call.Located, len(u.topic.Partitions))
+	left := len(logs)
+	for p, id := range u.topic.Partitions {
+		gapFinder{u.g, u.rq, id, u.rq.deadline}.locateCursor(0, func(l *call.Located, err *model.Error) {
+			if err != nil {
+				u.g.reply(u.rq, nil, err)
+				return
+			}
+			logs[p] = l
+			left--
+			if left == 0 && !u.rq.done {
+				then(logs)
+			}
+		})
+		if u.rq.done {
+			return
+		}
+	}
+}
+
+// countFrom returns the number of offsets from the cursors on. A partition without a cursor counts whole.
+func countFrom(logs []*call.Located, cursors []call.CursorState) (count uint64) {
+	from := map[model.Partition]model.Offset{}
+	for _, c := range cursors {
+		from[c.Partition] = c.Cursor
+	}
+	for p, l := range logs {
+		count += l.Gaps.Count(max(from[model.Partition(p)], l.LogStart), l.HighWatermark)
+	}
+	return count
+}
+
+// checkBacklogs calls then if the subscriptions have acknowledged all that the logs held.
+func (u *topicUpdate) checkBacklogs(subscriptions []*model.Subscription, logs []*call.Located, then func()) {
+	if len(subscriptions) == 0 || countFrom(logs, nil) == 0 {
+		then()
+		return
+	}
+	s := subscriptions[0]
+	askFor(u.g, u.rq, s.Coordinator, &call.Describe{Target: u.g.targetOf(s)}, func(d *call.Description) {
+		if backlog := countFrom(logs, d.Cursors); backlog > 0 {
+			u.refuse(fmt.Sprintf("has a backlog of %d in subscription %s, which delivers in order. More partitions would "+
+				"move keys, so that new messages overtake older ones. Stop the publishers, wait until the lag is 0, add "+
+				"the partitions, and start the publishers again", backlog, s.Ref()), u.partitionsFlag())
+			return
+		}
+		u.checkBacklogs(subscriptions[1:], logs, then)
+	})
+}
+
+// exceededLimit names a stored retention limit that a partition exceeds and the update does not set, or returns "".
+func (u *topicUpdate) exceededLimit(logs []*call.Located) string {
+	deleting := *u.topic
+	deleting.Cleanup.Policy = model.CleanupDelete
+	keep, size := deleting.Retention(), deleting.Settings.RetentionBytes
+	now, knowsTime := u.g.h.DelayStart()
+	for _, l := range logs {
+		canExpire := l.OldestTime != 0 && keep != model.RetentionForever
+		isOld := canExpire && (!knowsTime || time.Duration(now-l.OldestTime) >= keep)
+		if isOld && u.asked.Settings.RetentionTime == 0 {
+			return fmt.Sprintf("retention of %v", keep)
+		}
+		isLarge := size > 0 && l.Bytes > size
+		if isLarge && u.asked.Settings.RetentionBytes == 0 {
+			return fmt.Sprintf("size limit of %d bytes", size)
+		}
+	}
+	return ""
+}
+
+func (u *topicUpdate) partitionsFlag() string {
+	return fmt.Sprintf("--partitions %d", u.asked.Partitions)
+}
+
+// refuse names the command line, because Kafka's requests and the files of apply have no field for an override.
+func (u *topicUpdate) refuse(reason, flag string) {
+	u.g.reply(u.rq, nil, model.Errorf(model.FailedPrecondition,
+		"topic %q %s. To accept that instead, pass force: tapedeck topic update %s %s --force",
+		u.topic.Name, reason, u.topic.Name, flag))
+}

@@ -42,7 +42,7 @@ type (
 		Err *model.Error
 	}
 	// Stopping says that the node is about to stop: it hands over what it leads. The host
-	// waits for Shard.HandedOver, HandOverTime at most.
+	// waits for Shard.HandedOver, HandOverTime at most, and then for the backup, FinalBackupTime at most.
 	Stopping struct{}
 	// KeysReleased says that the node's share consumers hold no more records of some partitions that other nodes lead.
 	// Kafka's clients may now be sent to those.

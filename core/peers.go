@@ -44,6 +44,7 @@ type peer struct {
 	diskLow    bool              // it said so last
 	stopping   bool              // the same
 	room       diskspace.Room    // the same
+	isSaving   bool              // see finalBackup
 	toldStop   bool              // it answered since this node is stopping
 	wall       model.Wall        // its wall clock when last heard
 	wrongClock bool              // see wallClock.compare
@@ -126,7 +127,8 @@ type header struct {
 	low           bool // the sender's disk is nearly full
 	stopping      bool // the sender is about to stop, or its disk hangs: others are to lead
 
-	room diskspace.Room // since version 3
+	room     diskspace.Room // since version 3
+	isSaving bool           // since version 8; see finalBackup
 
 	version compat.Version // needed to read the packet's items
 }
@@ -145,13 +147,16 @@ func (h *header) Code(c *wire.Codec) {
 	if h.version >= compat.V3 {
 		wire.Uint(c, &h.room)
 	}
+	if h.version >= compat.V8 {
+		c.Bool(&h.isSaving)
+	}
 }
 
 // header is of a packet to the given incarnation.
 func (s *Shard) header(to model.Incarnation) header {
 	return header{from: s.self, to: to, wall: s.clock.steady(s.now), base: s.journal.base, durable: s.journal.durable,
 		low: s.disks.diskLow, stopping: s.stopping || s.journal.disk.Hangs, room: s.disks.space.Room(),
-		version: s.upgrader.upgrade.Directory().InUse}
+		isSaving: s.tiering.final.isSaving, version: s.upgrader.upgrade.Directory().InUse}
 }
 
 func (ps *peerSet) find(n model.NodeID) (int, bool) {
@@ -320,8 +325,13 @@ func (s *Shard) verifiedPacket(from model.NodeID, body []byte) {
 	delayed := p.link.delay.Observe(s.now.Mono, h.wall)
 	s.heartbeats.heard(p)
 	if !s.peers.outdatedStatus(p, &h) {
+		beginsToStop := h.stopping && !p.stopping
 		p.wall, p.diskLow, p.stopping, p.link.statusAt = h.wall, h.low, h.stopping, s.now.Mono
-		p.room = cmp.Or(h.room, p.room) // a hello states none
+		p.room = cmp.Or(h.room, p.room)                  // a hello states none
+		p.isSaving = h.isSaving || h.version < compat.V8 // a hello cannot deny it, so the next heartbeat does
+		if beginsToStop {
+			s.tiering.reviewFinalBackup()
+		}
 	}
 	s.handshake.takeBack(p)
 	s.handshake.relayAddress(p)

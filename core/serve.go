@@ -144,7 +144,8 @@ func (ct *callTable) deliver(o origin, g model.GroupID, req call.Request) {
 		return
 	}
 	if a, ok := req.(*call.Append); ok && m.r.Leading() && !m.isRetry(a) { // else another may have room
-		if err := cmp.Or(ct.s.disks.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch))); err != nil {
+		err := cmp.Or(ct.s.tiering.refuseIfEnding(m), ct.s.disks.room(m, a.Batch), ct.s.peers.linkRoom(m, len(a.Batch)))
+		if err != nil {
 			ct.replyOrigin(o, nil, err)
 			return
 		}

@@ -273,6 +273,7 @@ func (s *Shard) settle() {
 			if s.stopping {
 				s.leaders.bequeath(m)
 			}
+			s.tiering.noteIfUnsaved(m)
 			s.recent.Recount(&m.recent)
 			m.publishBounds()
 			s.runQueue.touched = append(s.runQueue.touched, m.id)

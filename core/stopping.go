@@ -17,6 +17,7 @@ const HandOverTime = 2 * time.Second
 // stop begins to hand over: each group as soon as nothing is under way, see settle.
 func (s *Shard) stop() {
 	s.stopping = true
+	s.tiering.reviewFinalBackup()
 	for _, p := range s.peers.all {
 		p.toldStop, p.link.stopMark = false, p.link.Mark()
 		s.handshake.sendHello(p, true)

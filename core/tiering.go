@@ -52,6 +52,7 @@ type tiering struct {
 	writers    tier.Slots
 	restorer   *backup.Restorer // belongs to the metadata leader's Writer
 	maintainAt model.Mono
+	final      finalBackup
 }
 
 func newTiering(s *Shard) tiering {
@@ -85,6 +86,7 @@ func (t *tiering) tick() {
 		return
 	}
 	t.maintainAt = s.now.Mono.Add(min(s.cfg.Timing.BackupEvery/4, 500*time.Millisecond))
+	defer t.reviewFinalBackup()
 	if s.Replica(model.MetaGroup) == nil {
 		return
 	}
@@ -106,18 +108,42 @@ func (t *tiering) tick() {
 }
 
 func (t *tiering) maintain(m *member) {
-	if p, ok := m.partition(); ok {
-		p.MaintainTier(m)
-	}
-	if m.backup == nil {
+	isNewLeader := m.backup == nil
+	if isNewLeader {
 		m.backup = &backup.Writer{Service: t.service, Slots: &t.writers, ID: m.id, Group: backupGroup{m}}
 		if m.id == model.MetaGroup {
 			t.restorer = &backup.Restorer{Writer: m.backup, Metadata: t.s.meta.RestoreState(), Ask: t.ask}
 		}
 	}
+	t.hurryIfEnding(m)
+	p, isPartition := m.partition()
+	if isPartition {
+		p.MaintainTier(m)
+	}
 	if m.backup.Maintain(); m.id == model.MetaGroup {
 		t.restorer.Maintain()
 	}
+	if isNewLeader && isPartition {
+		t.dateBacklog(m, p)
+	}
+}
+
+// dateBacklog tells a new leader's Writer the age of the first message that is not uploaded. Otherwise each change of
+// leader would reset the backup's age.
+func (t *tiering) dateBacklog(m *member, p *partition.Machine) {
+	writer, first := m.backup, p.TieredEnd()
+	if first >= p.MessagesEnd() {
+		return
+	}
+	locate := &call.Locate{Where: model.Start{Kind: model.StartOffsets}, Offset: first}
+	t.ask(m.id, locate, func(resp call.Response, err *model.Error) {
+		if err != nil {
+			return // the age counts from the start of the leadership
+		}
+		if at := resp.(*call.Located).OldestTime; at != 0 {
+			writer.NoteWaiting(first, time.Duration(backupGroup{m}.Wall()-at))
+		}
+	})
 }
 
 func (t *tiering) ask(g model.GroupID, req call.Request, then func(call.Response, *model.Error)) {
@@ -205,10 +231,10 @@ func (g backupGroup) Wall() model.Wall {
 // Applied implements backup.Group.
 func (m *member) Applied() uint64 { return m.r.Applied() }
 
-// ClosedEnd implements backup.Group.
-func (m *member) ClosedEnd() model.Offset {
+// MessagesEnd implements backup.Group.
+func (m *member) MessagesEnd() model.Offset {
 	if p, ok := m.partition(); ok {
-		return p.ClosedEnd()
+		return p.MessagesEnd()
 	}
 	return 0
 }
@@ -258,6 +284,10 @@ type TierStats struct {
 
 	// How long the oldest change that is not in the backup has waited, in the groups led here.
 	MessagesAge, CursorsAge, CatalogAge time.Duration
+
+	// Of a node that was told to stop; see finalBackup.
+	AwaitsBackup      bool
+	UnsavedPartitions int
 }
 
 // Tier returns the current TierStats.
@@ -271,6 +301,9 @@ func (s *Shard) Tier() TierStats {
 		return out
 	}
 	out.InUse = true
+	if s.stopping {
+		out.AwaitsBackup, out.UnsavedPartitions = s.tiering.awaitsBackup(), s.tiering.countUnsaved()
+	}
 	for _, m := range s.members {
 		if !m.Leading() {
 			continue

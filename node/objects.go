@@ -11,7 +11,7 @@ func (h *Host) objectIO(e core.ObjectIO) {
 	local := func(model.Offset, int) ([]byte, error) { return nil, nil }
 	st := h.stores[e.Group]
 	if st != nil {
-		local = st.Read
+		local = queueReader{stored: st.Store, group: e.Group, writing: st.writing, queued: st.ops}.Read
 	}
 	h.env.Run(Lane{Kind: LaneObject}, func() func() {
 		result, err := e.Run(h.cfg.ObjectStore, local)

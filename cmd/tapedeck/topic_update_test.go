@@ -31,7 +31,7 @@ func TestPartitionsAreNotAddedOverABacklog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	if body, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(body), "backlog of 2") {
 		t.Errorf("PATCH: %s, %s, %v", response.Status, body, err)
 	}

@@ -44,7 +44,6 @@ func (s *state) audit(a *audit.Report) {
 	s.outbox.Audit(a, s.next)
 	bounds := []model.Offset{s.logStart(), s.localStart(), s.tieredEnd(), s.next}
 	a.Require("the tiers lie in order", slices.IsSorted(bounds))
-	a.Require("only closed segments are in the object store", s.tieredEnd() <= s.active().Base)
 	a.Require("readers start within the log", s.readStart() <= s.next)
 	a.Require("the log time is not before the last append", s.lastAppend <= s.clock.Time)
 	for i := range s.segments {

@@ -54,7 +54,7 @@ type backlogScan struct {
 
 func (l compactedLog) Backlog(minAge time.Duration, limit model.Offset) compaction.Backlog {
 	s := &l.m.st
-	scan := backlogScan{log: l, now: l.m.lead.ages(l.h), minAge: minAge, limit: limit}
+	scan := backlogScan{log: l, now: l.m.lead.ages(l.h), minAge: minAge, limit: min(limit, s.active().Base)}
 	if s.evictedBytes > 0 {
 		age := scan.now.of(s.evictedAged(s.localStart()-1), s.evictedTime)
 		addedAll := scan.add(s.localStart(), s.evictedBytes, s.remote.StartTime, age)

@@ -91,6 +91,9 @@ type command struct {
 	waitingEnd model.Offset
 	// unsent lists, in cmdSent, the dead letters whose copies were dropped.
 	unsent []model.Offset
+
+	// inOpenSegment lets the object of a cmdTiered end in the open segment.
+	inOpenSegment bool
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
@@ -102,7 +105,9 @@ var commandFields = tagged.Within(func(m *command) *call.Transfer { return &m.tr
 	tagged.Value(2, "keeping the fences of expired producers", compat.V7,
 		func(m *command) *bool { return &m.keepsFences }, (*wire.Codec).Bool),
 	tagged.Value(50, "counting lost dead letters", compat.V7,
-		func(m *command) *model.Offset { return &m.waitingEnd }, wire.Uint[model.Offset]))
+		func(m *command) *model.Offset { return &m.waitingEnd }, wire.Uint[model.Offset]),
+	tagged.Value(70, "an object from the open segment", compat.V8,
+		func(m *command) *bool { return &m.inOpenSegment }, (*wire.Codec).Bool))
 
 // Code implements wire.Coder.
 func (m *command) Code(c *wire.Codec) {

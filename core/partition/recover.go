@@ -3,7 +3,6 @@ package partition
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -85,12 +84,20 @@ func (m *Machine) replaceLog(h group.Host, b *tier.Backup) {
 	s.clock.Aged = max(s.clock.Aged, kept.clock.Aged) // producers are ordered by it
 }
 
-// replaceLogStart makes a backup the log up to its end, and keeps the segments after it. It does nothing if the
-// backup ends within a segment, or if the log has transfers, whose state describes all of it.
+// replaceLogStart makes a backup the log up to its end, and keeps the segments from the one that holds that end. It
+// does nothing if the log has transfers, whose state describes all of it.
 func (m *Machine) replaceLogStart(h group.Host, b *tier.Backup) {
 	s, own := &m.st, m.st
-	first := slices.IndexFunc(own.segments, func(segment Segment) bool { return segment.Base == b.End })
-	if first < 0 || b.End == 0 || len(b.Outbox) > 0 || own.outbox.Used() {
+	if b.End == 0 || b.End < own.localStart() || len(b.Outbox) > 0 || own.outbox.Used() {
+		return
+	}
+	first, isBase := own.segmentAt(b.End)
+	if !isBase {
+		first--
+	}
+	unsaved, isKnown := own.bytesAfter(b)
+	coversSegmentStart := isBase || (!b.Log.Empty() && b.Log.Start <= own.segments[first].Base)
+	if !isKnown || !coversSegmentStart {
 		return
 	}
 	m.replaceLog(h, b)
@@ -100,7 +107,24 @@ func (m *Machine) replaceLogStart(h group.Host, b *tier.Backup) {
 	for _, segment := range s.segments {
 		s.bytes += segment.Bytes
 	}
+	s.evictedBytes = b.Log.Bytes() + unsaved - s.bytes
+	if s.evictedBytes == 0 {
+		s.evictedTime = 0
+	} else if !isBase {
+		s.evictedTime = s.segments[0].FirstTime // the last evicted batch is no later
+	}
 	s.times.Set(own.times.Below(own.next).Spans, s.readStart(), s.next)
+}
+
+// bytesAfter returns the size of the batches that follow a backup. It counts from the last boundary that both know.
+func (s *state) bytesAfter(b *tier.Backup) (uint64, bool) {
+	bytes, ok := s.bytesFrom(b.End)
+	var saved uint64
+	for i := len(b.Log.Refs) - 1; i >= 0 && !ok; i-- {
+		saved += b.Log.Refs[i].Bytes
+		bytes, ok = s.bytesFrom(b.Log.Refs[i].Base)
+	}
+	return bytes - saved, ok
 }
 
 // activeBytes is the size of the active segment, or 0 if that holds nothing but gaps. Such a segment stays open,

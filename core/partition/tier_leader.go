@@ -25,6 +25,7 @@ type tierWork struct {
 	localRetention time.Duration
 	evictBelow     model.Offset // see call.EvictChunks
 	uploads        []*upload
+	open           openUploads
 	page           upload
 	trim           tier.Task
 	cut            tier.Cut // the last result of FindCut
@@ -110,11 +111,11 @@ func (m *Machine) nextTierCommand(h group.Host, s *tier.Service) command {
 	default:
 		m.checkStored(h, s, bound)
 	}
-	if l.knowsAges(h) && m.cutDue(s, now.Aged) {
+	if l.knowsAges(h) && m.cutDue(s, m.trimClock(h, s, now.Aged)) {
 		return command{kind: cmdTrimEvicted, cut: l.tier.cut}
 	}
 	if u := l.tier.uploadAt(m.st.tieredEnd()); u != nil && u.verified {
-		return command{kind: cmdTiered, ref: u.ref}
+		return command{kind: cmdTiered, ref: u.ref, inOpenSegment: u.ref.End > m.ClosedEnd()}
 	}
 	return command{}
 }
@@ -251,11 +252,15 @@ func (w *tierWork) uploadAt(base model.Offset) *upload {
 func (m *Machine) startUploads(h group.Host, s *tier.Service) {
 	l, at, segments := m.lead, m.st.tieredEnd(), m.st.segments
 	l.tier.uploads = slices.DeleteFunc(l.tier.uploads, func(u *upload) bool { return u.ref.Base < at })
-	for n := 0; n < uploadsAhead && at < m.st.active().Base; n++ {
+	m.advanceOpenUploads(h, s)
+	for n := 0; n < uploadsAhead && at < max(m.ClosedEnd(), l.tier.open.end); n++ {
 		u := l.tier.uploadAt(at)
 		if u == nil {
+			u = &upload{ref: tier.Ref{Base: at, End: l.tier.open.end, LastAged: l.tier.open.lastAged}}
 			next := sort.Search(len(segments), func(i int) bool { return segments[i].Base > at })
-			u = &upload{ref: tier.Ref{Base: at, End: segments[next].Base, LastAged: segments[next-1].LastAged}}
+			if isClosed := next < len(segments); isClosed {
+				u.ref.End, u.ref.LastAged = segments[next].Base, segments[next-1].LastAged
+			}
 			l.tier.uploads = append(l.tier.uploads, u)
 		}
 		if at = u.ref.End; u.verified || !u.Due(s) {

@@ -17,7 +17,8 @@ import (
 //	logStart <= localStart <= tieredEnd <= next
 //
 // Objects cover [logStart, tieredEnd), and segments cover [localStart, next). Every segment
-// boundary up to tieredEnd is also an object boundary.
+// boundary up to tieredEnd is also an object boundary. A segment can have many objects, because the leader
+// also uploads from the open one.
 
 // LocalStart returns the first offset that replicas keep on disk.
 func (m *Machine) LocalStart() model.Offset { return m.st.localStart() }
@@ -31,8 +32,19 @@ func (m *Machine) TieredEnd() model.Offset { return m.st.tieredEnd() }
 // ClosedEnd returns the first offset of the open segment.
 func (m *Machine) ClosedEnd() model.Offset { return m.st.active().Base }
 
+// MessagesEnd returns the offset at which a complete backup ends. That leaves out a gap at the end of the log.
+func (m *Machine) MessagesEnd() model.Offset {
+	if m.st.activeBytes() == 0 {
+		return m.st.active().Base
+	}
+	return m.st.next
+}
+
 // PendingUploadBytes returns the size of the closed segments that are not in the object store.
 func (m *Machine) PendingUploadBytes() uint64 {
+	if m.st.tieredEnd() > m.ClosedEnd() {
+		return 0
+	}
 	return m.st.totalBytes() - m.st.remote.Bytes() - m.st.active().Bytes
 }
 
@@ -61,7 +73,11 @@ func (m *Machine) applyTier(h group.Host, c *command) {
 	s := &m.st
 	switch c.kind {
 	case cmdTiered:
-		if c.ref.Base == s.tieredEnd() && c.ref.End <= s.active().Base {
+		limit := s.active().Base
+		if c.inOpenSegment {
+			limit = s.next
+		}
+		if c.ref.Base == s.tieredEnd() && c.ref.End <= limit {
 			h.Probe(probe.ObjectAdded)
 			s.remote.Append(c.ref)
 		}
@@ -88,6 +104,23 @@ func (m *Machine) applyTier(h group.Host, c *command) {
 	default:
 		assert.That(false, "every kind of command that decodes has an effect")
 	}
+}
+
+// bytesFrom returns the size of the batches from an offset on, if a segment or a listed object has a boundary there.
+func (s *state) bytesFrom(o model.Offset) (bytes uint64, ok bool) {
+	if i, isBase := s.segmentAt(o); isBase {
+		for _, g := range s.segments[i:] {
+			bytes += g.Bytes
+		}
+		return bytes, true
+	}
+	at := s.tieredEnd()
+	bytes = s.totalBytes() - s.remote.Bytes()
+	for i := len(s.remote.Refs) - 1; i >= 0 && at > o; i-- {
+		at = s.remote.Refs[i].Base
+		bytes += s.remote.Refs[i].Bytes
+	}
+	return bytes, at == o
 }
 
 // dropSegments removes the first n segments and returns their size.
@@ -149,7 +182,8 @@ func (m *Machine) BackupState() []byte {
 	if m.st.outbox.Used() {
 		b.Outbox = wire.Encode(&m.st.outbox)
 	}
-	if times := m.st.times.Below(b.End); len(times.Spans) > 0 {
+	// The spans of the open segment change with each publish, which would cause a manifest in every interval.
+	if times := m.st.times.Below(min(b.End, m.ClosedEnd())); len(times.Spans) > 0 {
 		b.Times = wire.Encode(times)
 	}
 	return wire.Encode(&b)

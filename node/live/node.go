@@ -252,15 +252,24 @@ func (n *Node) AwaitShareConsumers(ctx context.Context) {
 
 // Stop ends the node gracefully: what it leads is handed over, new calls are refused, streams and long-polls
 // end with UNAVAILABLE and a retry hint, other calls may end until ctx does.
-// What is on its way to the disk gets there.
+// What is on its way to the disk gets there. With an object store, groups that lose their quorum with this node
+// complete their backup, which can take up to 30 seconds beyond ctx.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		n.push.Stop(ctx)
+		hasStore := n.cfg.ObjectStore != nil
 		select {
 		case <-n.engine.Draining(): // so are others: see Drain
+			if hasStore { // the final backup begins with the notice that this node stops
+				n.engine.HandOver(ctx)
+			}
 		default:
 			n.AwaitShareConsumers(ctx)
 			n.engine.HandOver(ctx)
+		}
+		if hasStore {
+			n.Drain(ctx)
+			n.engine.AwaitBackup()
 		}
 		n.refuseCalls()
 		// Not ctx itself: what is cut off is counted before it is.

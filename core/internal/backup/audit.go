@@ -8,6 +8,6 @@ func (w *Writer) Audit(a *audit.Report) {
 	a.Require("an incomplete backup promises no messages", w.lost == nil || w.End == 0)
 	if w.Group.Leading() {
 		a.Require("a backup holds only applied entries", max(w.Covered, w.written, w.index) <= w.Group.Applied())
-		a.Require("a manifest holds only closed segments", w.saved.End <= w.Group.ClosedEnd())
+		a.Require("a manifest holds only committed messages", w.saved.End <= w.Group.MessagesEnd())
 	}
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// maxMarks bounds a lag. Further changes count as being as old as the newest mark.
-const maxMarks = 64
+// maxMarks bounds a lag. Further changes count as being as old as the newest mark. At two marks per second,
+// that happens only after a minute.
+const maxMarks = 128
 
 // lag measures how long the oldest unsaved change has waited. Positions are raft indexes or offsets.
 type lag struct{ marks []mark }
@@ -28,6 +29,13 @@ func (l *lag) update(now model.Mono, saved, current uint64) {
 		l.marks[n-1].position = current
 	default:
 		l.marks = append(l.marks, mark{current, now})
+	}
+}
+
+// backdate makes the oldest unsaved change at least as old as a moment.
+func (l *lag) backdate(since model.Mono) {
+	if len(l.marks) > 0 {
+		l.marks[0].since = min(l.marks[0].since, since)
 	}
 }
 

@@ -45,7 +45,7 @@ type Group interface {
 	Wall() model.Wall
 	Catalog() call.Catalog
 	Applied() uint64
-	ClosedEnd() model.Offset // of a partition's closed segments; 0 for other groups
+	MessagesEnd() model.Offset // of a partition; 0 for other groups
 	// LocalStart returns a partition's first offset on disk.
 	LocalStart() model.Offset
 	// Confirm calls done once the entries committed so far are applied, or the leadership is in doubt.
@@ -65,10 +65,10 @@ type Writer struct {
 	End       model.Offset  // of a partition
 	NextGroup model.GroupID // of the catalog
 
-	task            tier.Task
-	collector       collector // of the catalog
-	indexes, closed lag
-	lost            error // one of the partition's objects is missing
+	task             tier.Task
+	collector        collector // of the catalog
+	indexes, offsets lag
+	lost             error // one of the partition's objects is missing
 
 	// The check of the evicted objects, which can take several passes.
 	evictedFrom    model.Offset // where it continues
@@ -96,7 +96,22 @@ func (w *Writer) LacksObject() bool { return w.lost != nil }
 
 // Age returns how long the oldest change that is not in the backup has waited for this writer.
 func (w *Writer) Age() time.Duration {
-	return max(w.indexes.age(w.Service.Now()), w.closed.age(w.Service.Now()))
+	return max(w.indexes.age(w.Service.Now()), w.offsets.age(w.Service.Now()))
+}
+
+// NoteWaiting takes the age of the message at an offset, which was appended before this leadership.
+func (w *Writer) NoteWaiting(offset model.Offset, age time.Duration) {
+	if w.End <= offset {
+		w.offsets.backdate(w.Service.Now().Add(-age))
+	}
+}
+
+// WriteNow lets the next pass write a manifest, even if the last one is recent.
+func (w *Writer) WriteNow() { w.writeAt = 0 }
+
+// Has reports whether a restore would use a manifest with the entries up to an index and the messages below an offset.
+func (w *Writer) Has(index uint64, end model.Offset) bool {
+	return w.newest && w.Covered >= index && w.saved.End >= end
 }
 
 // promise publishes what the writer's manifest holds. The caller knows that a restore would choose it.
@@ -118,7 +133,7 @@ func (s *State) garbageMark() uint64 {
 func (w *Writer) Maintain() {
 	s, settings := w.Service, tier.SettingsOf(w.Group.Catalog())
 	w.indexes.update(s.Now(), w.Covered, w.Group.Applied())
-	w.closed.update(s.Now(), uint64(w.End), uint64(w.Group.ClosedEnd()))
+	w.offsets.update(s.Now(), uint64(w.End), uint64(w.Group.MessagesEnd()))
 	if owned := len(settings.Owned); owned != w.owned && !w.task.Running {
 		w.owned, w.sweepAt = owned, 0
 	}

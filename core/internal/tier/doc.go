@@ -20,6 +20,8 @@
 // year at 50 MB/s is 23.5 million objects and fewer than 900 entries. Beyond 4,096 segments, adjacent
 // ones share an entry, and retention deletes in steps of about 0.2% of the partition.
 //
+// An object holds a segment, or the part of it that one round (pace.go) has added.
+//
 // A data object that is lost while its messages are on disk is uploaded again under the same key (repair.go).
 // So is a lost page, if the objects that it lists give the same hash (repair_page.go).
 //

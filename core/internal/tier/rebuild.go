@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -138,11 +139,13 @@ func parseTail(o model.ObjectInfo, tail []byte) (Ref, *index) {
 }
 
 // Log returns the longest run of adjacent objects. Of several with the same first offset it takes
-// the one with the latest messages, since the others were undone, or else the last upload attempt.
+// the one with the latest messages, since the others were undone, or else the longest and last upload attempt.
 func (b *Rebuild) Log() (longest Log) {
 	best := map[model.Offset]candidate{}
 	for _, c := range b.objects {
-		if old, ok := best[c.Base]; !ok || c.LastTime > old.LastTime || c.LastTime == old.LastTime && c.salt > old.salt {
+		old, ok := best[c.Base]
+		order := cmp.Or(cmp.Compare(c.LastTime, old.LastTime), cmp.Compare(c.End, old.End), cmp.Compare(c.salt, old.salt))
+		if !ok || order > 0 {
 			best[c.Base] = c
 		}
 	}

@@ -244,7 +244,9 @@ func (s *Service) Check(cluster uint64, settings model.Tiering, leadsMetadata bo
 			case leadsMetadata:
 				s.Put(key, []byte(markerContent), finish)
 			default:
+				// The store works. An earlier error would keep this node from leading the metadata and writing the marker.
 				s.checking = false
+				s.setProblem(nil)
 			}
 		})
 }

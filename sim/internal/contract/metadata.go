@@ -32,7 +32,7 @@ func placement(c *cluster) {
 		c.require(r.err == nil, "publishing: %v", r.err)
 		results := r.result.(*call.PublishResult).Results
 		used[results[0].Partition] = true
-		c.equal("partition of a key", results[1].Partition, batch.PartitionFor(m.Payload, uint32(partitions), model.Murmur2))
+		c.equal("partition of a key", results[1].Partition, batch.PartitionFor(m.Payload, partitions, model.Murmur2))
 	}
 	c.equal("partitions that got a message without a key", len(used), partitions)
 	c.subscribe("s", settings{})

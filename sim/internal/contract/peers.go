@@ -65,7 +65,7 @@ func (p *faultyPeer) observe(from model.NodeID, packet []byte) {
 		return
 	}
 	if view, _ := core.DecodePacket(packet); view.To == p.target.Host.Shard().Incarnation() {
-		const headerFields = 10 // after the format
+		const headerFields = 11 // after the format
 		in := wire.Codec{Buf: packet, Decoding: true}
 		compat.Packet.Code(&in, 0)
 		for range headerFields {

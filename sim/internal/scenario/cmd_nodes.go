@@ -25,7 +25,7 @@ func (s *scenario) stop(c *command) {
 	for _, n := range nodes {
 		n.Stop(func() { down++ })
 	}
-	s.World.Run(2*core.HandOverTime, func() bool { return down == len(nodes) })
+	s.World.Run(2*core.HandOverTime+core.FinalBackupTime, func() bool { return down == len(nodes) })
 }
 
 // restart NODE|all [version=N] starts processes that are down, optionally on another release.

@@ -232,6 +232,8 @@ func (n *Node) Stop(then func()) {
 		switch {
 		case !n.Up || n.Boot != boot:
 			then()
+		case !n.Paused && n.Host.Shard().Tier().AwaitsBackup && w.Loop.Now < until+core.FinalBackupTime:
+			w.Loop.After(5*time.Millisecond, look)
 		case !n.Paused && n.Host.Shard().HandedOver():
 			w.Probe("handed over before a stop")
 			n.Crash(config.KeepUnsynced)

@@ -72,6 +72,8 @@ type Objects struct {
 	undone     *simstore.Store // at that moment
 
 	atColdCopy []objectstore.Info // the cluster's objects when the directories were copied
+
+	ages backupAges
 }
 
 // forget clears what is known about the cluster's history.
@@ -80,6 +82,7 @@ func (b *Objects) forget() {
 	b.Groups, b.History = map[string]model.GroupID{}, map[model.GroupID][]TieredPartition{}
 	b.predatesStore, b.staysOnDisk = map[model.TopicID]bool{}, map[model.GroupID]bool{}
 	b.Coordinators, b.promised = map[model.SubscriptionID]model.GroupID{}, map[model.GroupID]model.Offset{}
+	b.ages.watches = map[model.GroupID]*backupWatch{}
 }
 
 func newObjects(w *World) *Objects {
@@ -95,6 +98,7 @@ func newObjects(w *World) *Objects {
 func (b *Objects) Attach(store *simstore.Store) {
 	b.Store, store.Inject, store.Deleting, store.Request = store, b.inject, b.checkDeletion, b.report
 	store.Changed = b.traceChange
+	b.watchAges()
 	store.Later = func(apply func()) { b.w.Loop.After(b.rand.Between(0, maxStoreDelay), apply) }
 }
 
@@ -180,6 +184,7 @@ func (b *Objects) delay() time.Duration {
 
 // request runs work of a node's object lane, with a delay in each direction.
 func (b *Objects) request(n *Node, work node.Work) {
+	answered := b.ages.noteRequest(n)
 	var arrive func()
 	arrive = n.live(func() {
 		if b.Stalled {
@@ -190,6 +195,7 @@ func (b *Objects) request(n *Node, work node.Work) {
 		then := work()
 		b.requester, b.forced = nil, ""
 		respond := n.live(func() {
+			answered()
 			n.enter(kindLane, 0, then)
 			b.checkCache(n)
 		})

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/partition"
@@ -63,6 +64,7 @@ func (b *Objects) checkPartition(n *Node, g model.GroupID, applied uint64, m *pa
 		return
 	}
 	isImport := b.Restored || applied>>historyBits != was.Applied>>historyBits
+	b.ages.noteUploaded(g, now.TieredEnd, was.Applied)
 	*b.partitions[g], was.Applied = now, applied
 	if now == was {
 		return
@@ -259,6 +261,9 @@ func (b *Objects) Unfinished() string {
 		m, ok := leader.Host.Shard().Replica(g.ID).Machine().(*partition.Machine)
 		if !ok {
 			continue
+		}
+		if cat.ClusterVersion() >= compat.V8 && m.TieredEnd() < m.MessagesEnd() {
+			return fmt.Sprintf("tiering: group %d has not uploaded [%d, %d)", g.ID, m.TieredEnd(), m.MessagesEnd())
 		}
 		t, _ := cat.TopicByID(g.Topic)
 		evicts := model.OwnerOf(cat, t).Settings.LocalRetentionTime > 0 && !isStagedOnDisk(cat, t)

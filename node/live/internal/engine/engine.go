@@ -137,6 +137,31 @@ func (e *Engine) HandOver(ctx context.Context) {
 	}
 }
 
+// AwaitBackup follows HandOver. It waits until the groups that lose their quorum with this node are backed up.
+func (e *Engine) AwaitBackup() {
+	ctx, cancel := context.WithTimeout(context.Background(), core.FinalBackupTime)
+	defer cancel()
+	look := time.NewTicker(5 * time.Millisecond)
+	defer look.Stop()
+	var isFinal atomic.Bool
+	var unsaved atomic.Int64
+	inspect := func(s *core.Shard) {
+		stats := s.Tier()
+		isFinal.Store(!stats.AwaitsBackup)
+		unsaved.Store(int64(stats.UnsavedPartitions))
+	}
+	for e.Inspect(ctx, inspect) && !isFinal.Load() && ctx.Err() == nil {
+		<-look.C
+	}
+	switch {
+	case unsaved.Load() > 0:
+		e.log.Warn("stopping although the backup lacks messages; start the cluster again to save them",
+			"partitions", unsaved.Load())
+	case ctx.Err() != nil:
+		e.log.Warn("stopping before the backup was confirmed", "waited", core.FinalBackupTime)
+	}
+}
+
 // endPatience is how long a node that stops waits for its disk without a word.
 const endPatience = 5 * time.Second
 

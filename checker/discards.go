@@ -19,7 +19,9 @@ func (j *judge) judgeDiscard(s *sub, sp *subPart, o model.Offset) bool {
 		}
 	}
 	isRejected := slices.ContainsFunc(sp.nacks, func(n nackAt) bool { return n.offset == o && j.h.Ops[n.op].Nack.Reject })
-	if !isRejected && deliveries+s.members.lost < int(s.create.Attempts) {
+	if !isRejected && s.create.Attempts == 0 {
+		j.fail(LostMessage, nil, "%s of %s: offset %d was dropped without a reject", sp.log.name, s.name, o)
+	} else if !isRejected && deliveries+s.members.lost < int(s.create.Attempts) {
 		j.fail(LostMessage, nil, "%s of %s: offset %d was dropped after %d of %d allowed deliveries",
 			sp.log.name, s.name, o, deliveries, s.create.Attempts)
 	}

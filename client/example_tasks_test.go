@@ -30,7 +30,6 @@ func Example_retriesAndDeadLetters() {
 	orPanic(c.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{
 		Topic: "emails", Name: "send", Mode: tapedeckv1.Mode_MODE_SHARED,
 		MaxDeliveryAttempts: 3, DeadLetterTopic: "emails.dead", MinBackoff: durationpb.New(10 * time.Millisecond),
-		CircuitBreaker: true,
 	}))
 	producer := orPanic(c.NewProducer(ctx, "emails"))
 	defer func() { panicOn(producer.Close(ctx)) }()

@@ -141,7 +141,8 @@ func TestAttemptsWithoutABreakerGetAWarning(t *testing.T) {
 		}
 	}
 	const create = "subscription create orders/mail --max-attempts 5 --dead-letter-topic dead"
-	s.ok("", create, "used up in 1.5s", "--circuit-breaker")
+	const warning = "can make dead letters of all messages"
+	s.ok("", create+" --circuit-breaker=false", warning, "--circuit-breaker")
 	quiet("subscription update orders/mail --stuck-after 1h", "stuck-after: 5m -> 1h")
 	s.fails("subscription update orders/mail --stuck-after 8d", "--stuck-after")
 	quiet("subscription update orders/mail --max-backlog-wait 26h", "max-backlog-wait: none -> 1d2h")
@@ -150,9 +151,9 @@ func TestAttemptsWithoutABreakerGetAWarning(t *testing.T) {
 	quiet("subscription update orders/mail --stuck-after 0", "stuck-after: 1h -> 5m")
 	quiet("subscription update orders/mail --circuit-breaker", "circuit-breaker: off -> on")
 	quiet(create)
-	s.fails(create+" --circuit-breaker=false", "exists with a circuit breaker")
-	s.ok("", "subscription update orders/mail --circuit-breaker=false", "circuit-breaker: on -> off", "used up in 1.5s")
-	s.ok("", "subscription update orders/mail --min-backoff 1s", "used up in 15s")
+	s.fails(create+" --circuit-breaker=false", "is on, not off")
+	s.ok("", "subscription update orders/mail --circuit-breaker=false", "circuit-breaker: on -> off", warning)
+	quiet("subscription create orders/ship --max-attempts 5 --dead-letter-topic dead")
 	quiet("subscription update orders/mail --max-attempts 0")
 }
 

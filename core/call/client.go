@@ -219,8 +219,8 @@ type (
 		// They use no attempt and have no delay.
 		Unsent bool
 		// Error says why processing failed. It is shortened as by NackError, and a dead letter carries
-		// that of its last attempt. With Unsent, it says that the
-		// consumer's dependency has failed, which only the diagnosis shows.
+		// that of its last attempt. With Unsent, it says that the consumer is unavailable: the diagnosis shows
+		// it, and from cluster version 8 on the messages back off for up to MaxUnavailableDelay.
 		Error string
 		// Reject dead-letters the messages at once. It needs a dead-letter topic and cluster version 3.
 		Reject bool

@@ -146,6 +146,10 @@ type Acked struct {
 	Refused []RefusedLease // with exactly-once delivery
 }
 
+// MaxUnavailableDelay bounds the backoff after a nack with Unavailable, and so the time to notice that a push endpoint
+// takes requests again.
+const MaxUnavailableDelay = 10 * time.Second
+
 // NackCursors gives messages back: each counts an attempt, and what was given
 // from the lowest of a partition on is void. Answered by Acked, one result per
 // partition named. Ends is as in AckCursors.
@@ -161,7 +165,7 @@ type NackCursors struct {
 	Unsent     bool   // see Nack; selects the kind, which needs cluster version 3
 
 	Detail *NackDetail // likewise; it has no effect with Unsent
-	// Unavailable, with Unsent, is the error of a dependency for the diagnosis. It needs cluster version 6.
+	// Unavailable, with Unsent, is the error of a dependency. From cluster version 8 on, the messages back off.
 	Unavailable string
 	MemberLost  bool // as in Nack
 }

@@ -57,17 +57,19 @@ type BreakerState uint8
 
 // States of a circuit breaker.
 const (
-	BreakerOff        BreakerState = iota
-	BreakerClosed                  // delivery is normal
-	BreakerOpen                    // only probes are delivered
-	BreakerRecovering              // a probe has succeeded, and the delivery rate rises
+	BreakerOff    BreakerState = iota
+	BreakerClosed              // delivery is normal
+	BreakerOpen                // retries are slow, and use no attempts unless their messages are proven bad
 )
+
+// BreakerBudget is how many messages that are not proven bad can become dead letters without a success in between.
+const BreakerBudget = 10
 
 // BreakerStatus describes a circuit breaker.
 type BreakerStatus struct {
 	State   BreakerState
 	OpenFor time.Duration
-	ProbeIn time.Duration // while it is open; 0: the next message is a probe
+	ProbeIn time.Duration // only 0.7.0 sets it, and nothing reads it
 	// BudgetLeft is how many more messages may be dead-lettered before one succeeds.
 	BudgetLeft uint32
 }

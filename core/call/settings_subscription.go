@@ -20,32 +20,37 @@ import (
 
 type subscriptionSetting[V comparable] = setting[model.SubscriptionSettings, V]
 
+// These bound the settings, and the leases and delays that a consumer asks for.
 const (
-	minTimeout, maxTimeout = time.Second, 10 * time.Minute
-	minBackoff, maxBackoff = time.Millisecond, time.Hour
-	maxAttempts            = 1000
-	maxInFlight            = 1_000_000
-	maxStuckAfter          = 7 * 24 * time.Hour
-	maxBacklogWait         = 365 * 24 * time.Hour
-	maxContentTypeBytes    = 255
+	MinTimeout, MaxTimeout = time.Second, 10 * time.Minute
+	MaxBackoff             = time.Hour
+)
+
+const (
+	minBackoff          = time.Millisecond
+	maxAttempts         = 1000
+	maxInFlight         = 1_000_000
+	maxStuckAfter       = 7 * 24 * time.Hour
+	maxBacklogWait      = 365 * 24 * time.Hour
+	maxContentTypeBytes = 255
 )
 
 // SubscriptionSettings has a row for every field of model.SubscriptionSettings except Mode and KeyOrdered, which
 // never change, and Push, whose parts depend on each other.
 var SubscriptionSettings = SettingsTable[model.SubscriptionSettings]{[]settingsRow[model.SubscriptionSettings]{
 	subscriptionSetting[time.Duration]{name: "ack_deadline",
-		check: between(minTimeout, maxTimeout), byDefault: model.DefaultAckDeadline,
+		check: between(MinTimeout, MaxTimeout), byDefault: model.DefaultAckDeadline,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.AckDeadline }},
 	subscriptionSetting[time.Duration]{name: "session_timeout",
-		check: between(minTimeout, maxTimeout), byDefault: model.DefaultSessionTimeout,
+		check: between(MinTimeout, MaxTimeout), byDefault: model.DefaultSessionTimeout,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.SessionTimeout }},
 	subscriptionSetting[uint32]{name: "max_delivery_attempts", check: atMost(maxAttempts), reset: model.Unlimited,
 		field: func(s *model.SubscriptionSettings) *uint32 { return &s.MaxAttempts }},
 	subscriptionSetting[string]{name: "dead_letter_topic", check: model.ValidateTopicName,
 		field: func(s *model.SubscriptionSettings) *string { return &s.DeadLetterTopic }},
-	subscriptionSetting[time.Duration]{name: "min_backoff", check: between(minBackoff, maxBackoff),
+	subscriptionSetting[time.Duration]{name: "min_backoff", check: between(minBackoff, MaxBackoff),
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MinBackoff }},
-	subscriptionSetting[time.Duration]{name: "max_backoff", check: between(minBackoff, maxBackoff),
+	subscriptionSetting[time.Duration]{name: "max_backoff", check: between(minBackoff, MaxBackoff),
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MaxBackoff }},
 	subscriptionSetting[uint32]{name: "max_in_flight_per_member", check: atMost(maxInFlight), reset: model.Unlimited,
 		field: func(s *model.SubscriptionSettings) *uint32 { return &s.MaxInFlightMember }},
@@ -54,12 +59,12 @@ var SubscriptionSettings = SettingsTable[model.SubscriptionSettings]{[]settingsR
 	subscriptionSetting[string]{name: "filter", check: checkFilter, verb: "%q",
 		field: func(s *model.SubscriptionSettings) *string { return &s.Filter }},
 	subscriptionSetting[time.Duration]{name: "expire_when_unused_in",
-		check: between(minTimeout, model.NeverExpires), reset: model.NeverExpires,
+		check: between(MinTimeout, model.NeverExpires), reset: model.NeverExpires,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.ExpireWhenUnusedIn }},
 	subscriptionSetting[model.Toggle]{name: "circuit_breaker", check: checkToggle, reset: model.Off, optional: true,
 		tag: firstSettingTag, since: compat.V6, code: wire.Uint[model.Toggle],
 		field: func(s *model.SubscriptionSettings) *model.Toggle { return &s.CircuitBreaker }},
-	subscriptionSetting[time.Duration]{name: "stuck_after", check: between(minTimeout, maxStuckAfter), optional: true,
+	subscriptionSetting[time.Duration]{name: "stuck_after", check: between(MinTimeout, maxStuckAfter), optional: true,
 		tag: firstSettingTag + 1, since: compat.V6, code: (*wire.Codec).Duration,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.StuckAfter }},
 	subscriptionSetting[model.Toggle]{name: "exactly_once_delivery", check: checkToggle, reset: model.Off, optional: true,
@@ -77,7 +82,7 @@ var SubscriptionSettings = SettingsTable[model.SubscriptionSettings]{[]settingsR
 	subscriptionSetting[string]{name: "declared_share_group", check: model.ValidateGroupName, verb: "%q",
 		reset: model.NoName, optional: true, tag: firstSettingTag + 6, since: compat.V7, code: wire.String[string],
 		field: func(s *model.SubscriptionSettings) *string { return &s.DeclaredGroup }},
-	subscriptionSetting[time.Duration]{name: "max_backlog_wait", check: between(minTimeout, maxBacklogWait),
+	subscriptionSetting[time.Duration]{name: "max_backlog_wait", check: between(MinTimeout, maxBacklogWait),
 		reset: model.NeverExpires, optional: true, tag: firstSettingTag + 7, since: compat.V7, code: (*wire.Codec).Duration,
 		field: func(s *model.SubscriptionSettings) *time.Duration { return &s.MaxBacklogWait }},
 	subscriptionSetting[string]{name: "push.content_type", check: checkContentType, verb: "%q",

@@ -129,11 +129,11 @@ var table = [...]struct {
 
 	CoordinatorCommand: {"coordinator command format", []numbers{{5, 5, V1}}},
 	CoordinatorCommandKind: {"coordinator command", []numbers{
-		{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {26, 29, V6}, {34, 34, V7}, {36, 40, V3}, {41, 41, V6},
-		{42, 42, V7},
+		{1, 19, V1}, {20, 23, V2}, {24, 25, V3}, {26, 29, V6}, {34, 34, V7}, {35, 35, V8}, {36, 40, V3},
+		{41, 41, V6}, {42, 42, V7},
 	}},
 	CoordinatorSnapshot: {"coordinator snapshot format", []numbers{
-		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5}, {13, 13, V6}, {14, 14, V7},
+		{7, 8, V1}, {9, 9, V2}, {10, 10, V3}, {11, 11, V4}, {12, 12, V5}, {13, 13, V6}, {14, 14, V7}, {15, 15, V8},
 	}},
 
 	TieredObject: {"object format", []numbers{{1, 1, V2}}},

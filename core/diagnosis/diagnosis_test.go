@@ -99,12 +99,12 @@ func TestCauses(t *testing.T) {
 			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.DeadLetterTopic = 5, "dead"
 			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Hour}
 			s.fails(0, time.Hour, "")
-		}, Failing, true, "dead-letters no more"},
+		}, Failing, true, "update orders/mail --circuit-breaker=false"},
 		"every partition blocked": {func(s *sample) {
 			s.Subscription.Settings.MaxAttempts, s.Subscription.Settings.DeadLetterTopic = 5, "dead"
-			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Minute, BudgetLeft: 9}
+			s.Description.Health.Breaker = call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Minute}
 			s.fails(0, time.Minute, "")
-		}, Failing, true, "pause orders/mail --for 10m` stops the probes for that long. Otherwise, look at the messages"},
+		}, Failing, true, "pause orders/mail --for 10m` stops the retries"},
 		"consumer stopped during an outage": {func(s *sample) {
 			s.Description.Members, s.Description.Health.Failing = nil, outage
 			s.Description.Health.UnattendedFor = time.Hour

@@ -88,7 +88,7 @@ func (s *subject) describeOutcomes(c call.OutcomeCounts) string {
 		return text
 	}
 	fate := "dead-lettered"
-	if s.settings.Discards() {
+	if s.settings.DropsRejected() {
 		fate = "dropped"
 	}
 	return fmt.Sprintf("%s, and %d of %s were %s", text, c.GivenUp, formatMessages(c.GivenUp+c.Succeeded), fate)
@@ -122,7 +122,7 @@ func (s *subject) nothingSucceeds() bool {
 	hasFailed := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
 		return p.Lag > 0 && p.Health.Failed.Present
 	})
-	if s.isProbing() {
+	if s.hasOpenBreaker() {
 		return true
 	}
 	// A single burst of failures can be followed by long jobs that succeed.
@@ -133,8 +133,8 @@ func (s *subject) nothingSucceeds() bool {
 	return isLasting && run.Messages >= call.Repeated && (isRecent || hasFailed)
 }
 
-// isProbing reports whether the circuit breaker is open, and a message that has opened it is left.
-func (s *subject) isProbing() bool {
+// hasOpenBreaker reports whether the circuit breaker is open, and a failed message is left.
+func (s *subject) hasOpenBreaker() bool {
 	cameBack := func(p call.SubscriptionPartition) bool {
 		return p.Lag > 0 && (p.Health.Failed.Present || p.Health.Deferred)
 	}
@@ -150,7 +150,7 @@ func (s *subject) outage() *Diagnosis {
 		d.Advice = "Fix the push endpoint."
 	}
 	switch {
-	case s.isProbing():
+	case s.hasOpenBreaker():
 		s.describeOpenBreaker(d)
 	case run.Unavailable || breaker.State != call.BreakerOff:
 		d.Advice += " Delivery resumes by itself."
@@ -172,37 +172,30 @@ func (s *subject) attemptsAdvice() string {
 	return ""
 }
 
+// describeOpenBreaker names both causes, because nothing tells them apart.
 func (s *subject) describeOpenBreaker(d *Diagnosis) {
-	d.Summary += ", so the circuit breaker is open"
-	d.Advice += " Delivery resumes when a probe succeeds."
-	isSpent := s.health.Breaker.BudgetLeft == 0
-	if isSpent {
-		d.Summary += " and dead-letters no more"
-	}
-	first := slices.IndexFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
-		return p.Lag > 0 && p.Health.Failed.Present
-	})
-	// Otherwise probes reach other messages by themselves.
-	keepsOrder := !s.isShared() || s.settings.KeyOrdered
-	if first < 0 || (!isSpent && !keepsOrder) {
-		return
-	}
-	p := &s.Partitions[first]
-	d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
-	d.Attempts = p.Health.Failed.Attempts
+	d.Summary += ", so the circuit breaker is open and makes no more dead letters"
 	consumer := "the consumer or what it depends on"
 	if s.isPush() {
 		consumer = "the push endpoint"
 	}
-	d.Advice = fmt.Sprintf("An outage and a run of bad messages look the same here. If %s is down, fix it: delivery "+
-		"resumes when a probe succeeds, and `tapedeck subscription pause %s --for 10m` stops the probes for that long. "+
-		"Otherwise, look at the messages from offset %d of partition %d on.", consumer, s.ref, d.Message.Offset, p.Partition)
+	d.Advice = fmt.Sprintf("Either %s is down, or all waiting messages are bad. If it is down, fix it: delivery resumes "+
+		"with the first success, and `tapedeck subscription pause %s --for 10m` stops the retries meanwhile. If the "+
+		"messages are bad, let them become dead letters with `tapedeck subscription update %s --circuit-breaker=false`, "+
+		"and turn it on again afterwards.", consumer, s.ref, s.ref)
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; p.Lag > 0 && p.Health.Failed.Present {
+			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
+			d.Attempts = p.Health.Failed.Attempts
+			return
+		}
+	}
 }
 
 // discarding ends as soon as the subscription keeps its messages.
 func (s *subject) discarding() *Diagnosis {
 	dropped := &s.health.Discards
-	if !s.settings.Discards() || dropped.Count == 0 || dropped.LastAgo >= DiscardAlarm {
+	if !s.settings.DropsRejected() || dropped.Count == 0 || dropped.LastAgo >= DiscardAlarm {
 		return nil
 	}
 	return &Diagnosis{Cause: Discarding, Message: &dropped.Last, Duration: dropped.LastAgo,
@@ -220,7 +213,7 @@ func (s *subject) failingLately() *Diagnosis {
 	case s.isWaitingToPush():
 		return &Diagnosis{Cause: Retrying, Duration: run.LastAgo,
 			Summary: "A push request failed " + formatDuration(run.LastAgo) + " ago, and the next one waits for the backoff."}
-	case run.Messages > 0 && s.backlog > 0 && s.health.Breaker.State < call.BreakerOpen:
+	case run.Messages > 0 && s.backlog > 0 && s.health.Breaker.State != call.BreakerOpen:
 		return &Diagnosis{Cause: Retrying, Duration: run.For,
 			Summary: "Deliveries have been failing for " + formatDuration(run.For) + "."}
 	case latest.Failed >= minMessages && (mostlyFails(latest) || givesUpMany(latest)):

@@ -260,8 +260,6 @@ func (s *subject) ok() *Diagnosis {
 		d.Summary = "No message is waiting, and no consumer is connected."
 	case s.backlog == 0:
 		d.Summary = "No message is waiting."
-	case s.health.Breaker.State == call.BreakerRecovering:
-		d.Summary = "A probe has succeeded, and the circuit breaker is raising the delivery rate."
 	}
 	return d
 }

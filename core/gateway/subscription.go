@@ -100,7 +100,7 @@ func (g *Gateway) nack(rq *request, c *call.Nack) {
 }
 
 func checkReject(s *model.Subscription) *model.Error {
-	if s.Settings.MaxAttempts == 0 {
+	if !s.Settings.MayReject() {
 		return model.Errorf(model.FailedPrecondition,
 			"cannot reject: subscription %s has no dead-letter topic; set one, or nack the message", s.Ref())
 	}

@@ -23,5 +23,8 @@ func (m *Machine) raiseToFloor(h group.Host) bool {
 // setClusterVersion never lowers the version.
 func (s *state) setClusterVersion(v compat.Version) {
 	s.convertGroupExpiries(v)
+	if s.clusterVersion < compat.V8 && v >= compat.V8 {
+		s.upgradeAllRetries()
+	}
 	s.clusterVersion = max(s.clusterVersion, v)
 }

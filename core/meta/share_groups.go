@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -155,6 +156,11 @@ func (s *state) configuredSubscriptions(r *call.ConfigureGroup) (updated []model
 		if needsLimit := set.DeadLetterTopic != "" && set.MaxAttempts == 0; r.SetsMaxAttempts || needsLimit {
 			set.MaxAttempts = wanted.MaxAttempts
 		}
+		mayDrop := r.SetsMaxAttempts || r.SetsDeadLetterTopic
+		if s.clusterVersion >= compat.V8 && mayDrop && set.DeadLetterTopic == "" && r.Config.Share.MaxAttempts == 0 {
+			set.MaxAttempts = 0
+		}
+		s.defaultBreaker(&d, old.Settings.MaxAttempts, 0)
 		if set.MaxAttempts > 0 && set.DeadLetterTopic == "" && !set.Discards() {
 			return nil, model.Errorf(model.FailedPrecondition, "subscription %s would drop messages after their last "+
 				"attempt, and the group has not created it; give it a dead-letter topic", d.Ref())

@@ -25,9 +25,16 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	if s.expiresGroupSubscriptions() {
 		settings = withGroupExpiry(settings)
 	}
+	if s.clusterVersion >= compat.V8 {
+		settings = s.withGroupRetries(settings)
+	}
 	if d, ok := s.Subscription(ref); ok {
 		if err := sameSubscription(d, r.Start, settings); err != nil {
 			return err
+		}
+		// Off is stored as zero, which matches any value.
+		if s.clusterVersion >= compat.V8 && r.Settings.CircuitBreaker == model.Off && d.Settings.CircuitBreaker == model.On {
+			return differences{"circuit_breaker is on, not off"}.err("subscription", ref)
 		}
 		s.change(*d)
 		return nil
@@ -60,6 +67,7 @@ func (s *state) createSubscription(r *call.CreateSubscription) *model.Error {
 	if err := s.followNames(&model.Subscription{}, d); err != nil {
 		return err
 	}
+	s.defaultBreaker(d, 0, r.Settings.CircuitBreaker)
 	s.notePushChange(d, model.Push{})
 	s.putSubscription(d)
 	s.nextSubscription++
@@ -156,6 +164,7 @@ func (s *state) updateSubscription(r *call.UpdateSubscription) *model.Error {
 	if err := s.checkSubscriptionRoom(len(set.Filter) - len(old.Settings.Filter)); err != nil {
 		return err
 	}
+	s.defaultBreaker(&d, old.Settings.MaxAttempts, asked.CircuitBreaker)
 	s.notePushChange(&d, old.Settings.Push)
 	s.change(d)
 	return nil

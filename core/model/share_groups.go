@@ -23,11 +23,17 @@ const GroupRetention = 30 * 24 * time.Hour
 // shareBackoff is the shortest backoff. Kafka redelivers at once.
 const shareBackoff = time.Millisecond
 
-// Discards reports whether a message is dropped after its last attempt or a reject. Only a subscription that a share
-// group has created can have a limit on attempts without a dead-letter topic.
-func (s *SubscriptionSettings) Discards() bool {
-	return s.Automatic == On && s.MaxAttempts > 0 && s.DeadLetterTopic == ""
+// DropsRejected reports whether a rejected message is dropped, as in Kafka.
+func (s *SubscriptionSettings) DropsRejected() bool {
+	return s.Automatic == On && s.DeadLetterTopic == ""
 }
+
+// Discards reports whether a message is also dropped after its last attempt. Only a subscription that a share group
+// has created can have a limit on attempts without a dead-letter topic.
+func (s *SubscriptionSettings) Discards() bool { return s.DropsRejected() && s.MaxAttempts > 0 }
+
+// MayReject reports whether a consumer can give a message up.
+func (s *SubscriptionSettings) MayReject() bool { return s.MaxAttempts > 0 || s.DropsRejected() }
 
 // BelongsToGroup reports whether the permissions on ShareGroup and the topic suffice for its Kafka clients.
 func (s *SubscriptionSettings) BelongsToGroup() bool {
@@ -67,7 +73,8 @@ func (s ShareSettings) Start(now Wall) Start {
 	return Start{Kind: StartLatest}
 }
 
-// Settings returns those of a subscription that the group creates.
+// Settings returns those with which the group asks for a subscription. From cluster version 8 on, the metadata group
+// replaces Kafka's defaults for retries.
 func (s ShareSettings) Settings(group string) SubscriptionSettings {
 	return SubscriptionSettings{
 		Mode:            ModeShared,

@@ -18,12 +18,11 @@
 //   - With key order, a key has one request in flight, and a message is posted only after the
 //     earlier ones of its key were accepted or dead-lettered.
 //   - A request starts only if the message's lease outlasts the request's timeout.
-//   - A message that was not posted, or whose failure may be the endpoint's, is returned without
-//     using an attempt. Only in the second case does its nack carry an error, for the diagnosis.
+//   - A message that was not posted, or for which the endpoint was unavailable, is returned without
+//     using an attempt. Only in the second case does its nack carry an error, and the message backs off.
 //   - A broken connection uses an attempt only if the message was isolated. One isolated message is
 //     in flight at a time.
-//   - A paused worker starts one request at a time, and none during a Retry-After.
+//   - No request starts during a Retry-After.
 //
-// Three endpoint failures in a row pause the worker. The interval between its probes grows from
-// 250 ms to 10 s. A subscription of the Pub/Sub API also backs off after any failure (backoff.go).
+// Whose fault any other failure is, the subscription's circuit breaker decides, with the endpoint as its member.
 package push

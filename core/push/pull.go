@@ -14,8 +14,8 @@ const (
 	// pullWait is short because a stopping worker waits for its pull.
 	pullWait     = time.Second
 	maxPullBytes = 1 << 20
-	// The delay after a failed call doubles from minRetry to maxRetry.
-	minRetry, maxRetry = 50 * time.Millisecond, 2 * time.Second
+	// The delay after a failed call doubles from minBackoff to maxRetry.
+	maxRetry = 2 * time.Second
 )
 
 // retryTimer delays a call after failures.
@@ -25,7 +25,7 @@ type retryTimer struct {
 }
 
 func (t *retryTimer) fail(now model.Mono, err *model.Error) {
-	t.delay = min(max(2*t.delay, minRetry), maxRetry)
+	t.delay = min(max(2*t.delay, minBackoff), maxRetry)
 	t.at = now.Add(max(t.delay, err.RetryAfter))
 }
 
@@ -67,9 +67,6 @@ func (w *Worker) pull(now model.Mono, messages int, e *Effects) {
 	q := &call.Pull{Subscription: w.sub.Ref(), Member: w.member, Client: w.Client, Unpacked: true, Wait: pullWait,
 		MaxMessages: uint32(min(messages, w.room())), MaxBytes: uint32(min(maxPullBytes, w.maxBytes-w.heldBytes)),
 		Consumer: call.ConsumerPush, Detached: &call.Detached{Lease: w.lease()}}
-	if w.breaker.paused() && len(w.ready) > 0 {
-		q.Wait = 0 // the probe has a message to fall back on
-	}
 	if w.contended && w.held == 0 {
 		q.Wait = 0 // an empty response ends the turn
 	}

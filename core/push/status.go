@@ -4,10 +4,10 @@ import "github.com/tapedeck/tapedeck/core/model"
 
 // Status describes a worker since it started.
 type Status struct {
-	Paused  bool
-	ProbeAt model.Mono // while paused, the earliest time of the next request
-	Failing bool       // the latest request failed
-	Blocked string     // why the worker cannot pull; empty if it can
+	Paused      bool       // the latest request has failed, and has delayed all further ones
+	NextRequest model.Mono // while paused, the earliest time of the next request
+	Failing     bool       // the latest request failed
+	Blocked     string     // why the worker cannot pull; empty if it can
 
 	InFlight int
 	Requests [Ambiguous + 1]uint64 // completed, by Result
@@ -19,8 +19,8 @@ type Status struct {
 // Status returns the current status.
 func (w *Worker) Status() Status {
 	s := w.status
-	s.Paused = w.breaker.paused() || (s.Failing && w.backoff.delay >= pausedBackoff)
-	s.ProbeAt = w.nextRequest()
+	s.NextRequest = w.backoff.until
+	s.Paused = s.NextRequest > max(s.LastErrorAt, s.LastAcceptedAt)
 	s.InFlight = w.inFlight
 	return s
 }

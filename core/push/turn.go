@@ -41,7 +41,7 @@ func (w *Worker) Peek() *call.Pull {
 }
 
 // NextPull returns the time before which a failure keeps a quiet worker from pulling.
-func (w *Worker) NextPull() model.Mono { return max(w.puller.retry.at, w.nextRequest()) }
+func (w *Worker) NextPull() model.Mono { return max(w.puller.retry.at, w.backoff.until) }
 
 // TurnOver reports whether the worker is quiet and has no use for its turn now. The caller need not
 // call Poll until it resumes the worker.

@@ -11,14 +11,13 @@ import (
 )
 
 const (
-	// A lease covers maxQueueTime before a request, its timeout, and settleTime for the ack.
-	maxQueueTime = 5 * time.Second
-	settleTime   = 5 * time.Second
-	maxLease     = 10 * time.Minute // the coordinator's limit
+	// A lease covers a request's timeout, and leaseMargin both for the wait before it and for the ack.
+	leaseMargin = 5 * time.Second
 
 	// heldPerRequest times the concurrency is the most messages that a worker holds.
 	heldPerRequest = 16
 	defaultBytes   = 16 << 20
+	maxBroken      = 4096 // see Worker.broken
 )
 
 // Message is a leased message.
@@ -33,7 +32,7 @@ type Message struct {
 	generation model.Generation
 	delivery   uint64
 	leased     model.Mono
-	request    uint64   // its number at the breaker
+	request    uint64   // the number of its latest request
 	next       *Message // with key order, the next one of the same key and pull
 }
 
@@ -63,7 +62,10 @@ type Worker struct {
 	stopping              bool
 	suspended, contended  bool // see turn.go
 
-	breaker     endpointBreaker
+	started uint64 // requests, which are numbered from 1
+	// broken has the messages whose connections have broken, and which are posted one at a time.
+	broken map[call.PartitionOffset]bool
+
 	backoff     backoff
 	puller      puller
 	settlements [settleKinds]settleQueue
@@ -73,10 +75,7 @@ type Worker struct {
 // New returns a worker for a subscription with push settings.
 func New(sub *model.Subscription, member model.MemberID, unpack batch.Unpack) *Worker {
 	w := &Worker{sub: *sub, member: member, unpack: unpack, busyKeys: map[string]bool{},
-		breaker: endpointBreaker{suspects: map[call.PartitionOffset]suspect{}}}
-	if sub.IsFromPubSub() {
-		w.backoff.window = firstWindow
-	}
+		broken: map[call.PartitionOffset]bool{}, backoff: newBackoff(sub.IsFromPubSub())}
 	w.SetLimits(model.MaxPushConcurrency, defaultBytes)
 	return w
 }
@@ -89,10 +88,10 @@ func (w *Worker) SetLimits(requests, bytes int) {
 
 // Timeout is the time that a request may take: the ack deadline, as far as a lease can cover it.
 func (w *Worker) Timeout() time.Duration {
-	return min(cmp.Or(w.sub.Settings.AckDeadline, model.DefaultAckDeadline), maxLease-maxQueueTime-settleTime)
+	return min(cmp.Or(w.sub.Settings.AckDeadline, model.DefaultAckDeadline), call.MaxTimeout-2*leaseMargin)
 }
 
-func (w *Worker) lease() time.Duration { return maxQueueTime + w.Timeout() + settleTime }
+func (w *Worker) lease() time.Duration { return w.Timeout() + 2*leaseMargin }
 
 // Stop makes the worker start no more pulls or requests, and return the messages that it has not posted.
 func (w *Worker) Stop() { w.stopping = true }
@@ -103,11 +102,9 @@ func (w *Worker) Stopped() bool { return w.stopping && w.quiet() }
 // Poll returns the work that can start now.
 func (w *Worker) Poll(now model.Mono) Effects {
 	e := Effects{Wake: model.Never}
-	b := &w.breaker
-	awaitsResponse := b.paused() && (b.probe != nil || w.inFlight >= w.backoff.limit(w.concurrency))
-	waits := awaitsResponse || now < w.nextRequest()
+	waits := now < w.backoff.until
 	w.ready = slices.DeleteFunc(w.ready, func(m *Message) bool {
-		unwanted := w.stopping || w.suspended || waits || m.generation < w.generation || now >= m.leased.Add(maxQueueTime)
+		unwanted := w.stopping || w.suspended || waits || m.generation < w.generation || now >= m.leased.Add(leaseMargin)
 		if unwanted {
 			w.giveBack(m)
 		}
@@ -116,22 +113,17 @@ func (w *Worker) Poll(now model.Mono) Effects {
 	switch {
 	case w.stopping, w.suspended:
 	case waits:
-		e.wakeAt(now, w.nextRequest())
-	case b.paused():
-		w.startProbe(now, &e)
+		e.wakeAt(now, w.backoff.until)
 	default:
 		w.startRequests(&e)
 		w.prefetch(now, &e)
 	}
 	for _, m := range w.ready {
-		e.wakeAt(now, m.leased.Add(maxQueueTime))
+		e.wakeAt(now, m.leased.Add(leaseMargin))
 	}
 	w.flush(now, &e)
 	return e
 }
-
-// nextRequest returns the time before which failures keep the worker from starting a request.
-func (w *Worker) nextRequest() model.Mono { return max(w.breaker.schedule.Next, w.backoff.until) }
 
 func (e *Effects) wakeAt(now, at model.Mono) {
 	if at > now {
@@ -147,7 +139,7 @@ func (w *Worker) keyBusy(m *Message) bool { return w.busyKeys[string(m.Key)] }
 // mustWait reports whether a request in flight keeps a message from being posted. A crash breaks all connections,
 // so the messages that shared one are posted one at a time. Otherwise they would be dead-lettered together.
 func (w *Worker) mustWait(m *Message) bool {
-	awaitsIsolation := w.isolating && w.breaker.suspects[m.PartitionOffset].broken
+	awaitsIsolation := w.isolating && w.broken[m.PartitionOffset]
 	return awaitsIsolation || w.keyBusy(m)
 }
 
@@ -170,38 +162,14 @@ func (w *Worker) start(m *Message, e *Effects) {
 	if w.ordered(m) {
 		w.busyKeys[string(m.Key)] = true
 	}
-	m.Isolated = w.breaker.suspects[m.PartitionOffset].broken
+	m.Isolated = w.broken[m.PartitionOffset]
 	if m.Isolated {
 		w.isolating = true
 	}
 	w.inFlight++
-	w.breaker.started++
-	m.request = w.breaker.started
+	w.started++
+	m.request = w.started
 	e.Requests = append(e.Requests, m)
-}
-
-// startProbe posts one message to a paused endpoint. It looks for one that has not failed, or else
-// takes the one that failed longest ago, so that a message that causes failures cannot keep the pause up.
-func (w *Worker) startProbe(now model.Mono, e *Effects) {
-	var best *Message
-	failedAt := func(m *Message) uint64 { return w.breaker.suspects[m.PartitionOffset].failedAt }
-	for _, m := range w.ready {
-		if !w.mustWait(m) && (best == nil || failedAt(m) < failedAt(best)) {
-			best = m
-		}
-	}
-	if best == nil || failedAt(best) > 0 && !w.puller.drained && w.room() > 0 {
-		w.pull(now, w.concurrency, e)
-		return
-	}
-	for _, m := range w.ready {
-		if m != best {
-			w.giveBack(m)
-		}
-	}
-	w.giveBack(best.next)
-	w.ready, best.next, w.breaker.probe = nil, nil, best
-	w.start(best, e)
 }
 
 // RequestDone takes the outcome of a request.
@@ -211,8 +179,10 @@ func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 		w.isolating = false
 	}
 	delete(w.busyKeys, string(m.Key))
-	counts := w.breaker.record(now, m, o)
-	w.backoff.record(now, m, o.Result, w.breaker.started, w.concurrency)
+	w.noteConnection(m, &o)
+	w.backoff.record(now, m, &o, w.started, w.concurrency)
+	// Only a message that breaks a connection of its own can be the cause.
+	usesAttempt := o.Result != Unavailable && (m.Isolated || !o.Broken)
 	w.status.recordRequest(now, o)
 	switch {
 	case o.Result == Accepted:
@@ -221,7 +191,7 @@ func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 		if m.next != nil {
 			w.ready = append(w.ready, m.next)
 		}
-	case counts:
+	case usesAttempt:
 		text := o.Error
 		if o.Detail != "" {
 			text += ": " + o.Detail
@@ -233,6 +203,19 @@ func (w *Worker) RequestDone(now model.Mono, m *Message, o Outcome) {
 	default:
 		w.settle(unsent, m, o.Error)
 		w.giveBack(m.next)
+	}
+}
+
+// noteConnection remembers whether a message needs isolation.
+func (w *Worker) noteConnection(m *Message, o *Outcome) {
+	switch {
+	case o.Broken:
+		if len(w.broken) >= maxBroken {
+			clear(w.broken) // dead letters stay in it; forgetting another message costs a request, but no attempt
+		}
+		w.broken[m.PartitionOffset] = true
+	case o.Result == Accepted, o.Result == Rejected:
+		delete(w.broken, m.PartitionOffset)
 	}
 }
 

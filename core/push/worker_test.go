@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -105,18 +104,32 @@ func always(r Result) func(model.Offset) Outcome {
 	return func(model.Offset) Outcome { return Outcome{Result: r, Error: "failed"} }
 }
 
-func TestOutagePausesWithoutUsingAttempts(t *testing.T) {
-	for _, result := range []Result{Unavailable, Ambiguous} {
-		f := newFixture(always(result), "a", "b", "a", "c", "d")
-		f.run(time.Minute)
-		if s := f.Status(); !s.Paused || s.LastError != "failed" || len(f.attempts) > 0 || len(f.posted) > 16 {
-			t.Errorf("result %d: status %+v, attempts %v, %d requests", result, s, f.attempts, len(f.posted))
+func TestUnreachableEndpointPausesWithoutUsingAttempts(t *testing.T) {
+	refused := Outcome{Result: Unavailable, Unreachable: true, Error: "failed"}
+	f := newFixture(func(model.Offset) Outcome { return refused }, "a", "b", "a", "c", "d")
+	f.run(time.Minute)
+	if s := f.Status(); !s.Paused || s.LastError != "failed" || len(f.attempts) > 0 || len(f.posted) > 16 {
+		t.Errorf("status %+v, attempts %v, %d requests", s, f.attempts, len(f.posted))
+	}
+	f.respond = always(Accepted)
+	f.run(call.MaxUnavailableDelay + time.Second)
+	if s := f.Status(); s.Paused || s.Failing || len(f.acked) != 5 || len(f.attempts) > 0 {
+		t.Errorf("after the outage: status %+v, acked %v, attempts %v", s, f.acked, f.attempts)
+	}
+}
+
+func TestFirstBrokenConnectionUsesNoAttempt(t *testing.T) {
+	// The endpoint may have closed an idle connection.
+	f := newFixture(nil, "a")
+	f.respond = func(model.Offset) Outcome {
+		if len(f.posted) == 1 {
+			return Outcome{Result: Ambiguous, Broken: true}
 		}
-		f.respond = always(Accepted)
-		f.run(breaker.MaxProbeInterval + time.Second)
-		if s := f.Status(); s.Paused || s.Failing || len(f.acked) != 5 || len(f.attempts) > 0 {
-			t.Errorf("result %d: after the outage: status %+v, acked %v, attempts %v", result, s, f.acked, f.attempts)
-		}
+		return Outcome{}
+	}
+	f.run(time.Second)
+	if len(f.attempts) > 0 || len(f.acked) != 1 {
+		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
 	}
 }
 
@@ -133,29 +146,9 @@ func TestRejectionUsesAnAttemptAndHoldsOnlyItsKey(t *testing.T) {
 	}
 }
 
-func TestMessageThatAlwaysTimesOutIsDeadLetteredWhileOthersSucceed(t *testing.T) {
-	f := newFixture(func(o model.Offset) Outcome {
-		if o == 0 {
-			return Outcome{Result: Ambiguous}
-		}
-		return Outcome{}
-	}, "a", "a", "a", "a")
-	f.run(time.Minute)
-	if !f.Status().Paused || len(f.attempts) > 0 {
-		t.Fatalf("without other messages: status %+v, attempts %v", f.Status(), f.attempts)
-	}
-	for _, key := range []string{"b", "c"} {
-		f.keys = append(f.keys, key)
-		f.run(breaker.MaxProbeInterval + time.Second)
-	}
-	if f.attempts[0] != 2 || len(f.acked) != 5 {
-		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
-	}
-}
-
 func TestRetryAfterPausesAtOnce(t *testing.T) {
 	f := newFixture(func(model.Offset) Outcome { return Outcome{Result: Unavailable, RetryAfter: time.Hour} }, "a")
-	if f.run(maxRetryAfter); len(f.posted) != 1 {
+	if f.run(maxBackoff); len(f.posted) != 1 {
 		t.Errorf("%d requests during the delay", len(f.posted))
 	}
 	if f.run(time.Second); len(f.posted) != 2 {
@@ -184,16 +177,6 @@ func TestRetryAfterHoldsWhileEarlierRequestsEnd(t *testing.T) {
 	}
 }
 
-func TestFailedProbeDoesNotShortenRetryAfter(t *testing.T) {
-	probe := &Message{}
-	b := endpointBreaker{schedule: breaker.Schedule{Interval: minPause}, probe: probe}
-	b.record(0, &Message{}, Outcome{Result: Unavailable, RetryAfter: maxRetryAfter})
-	b.record(0, probe, Outcome{Result: Unavailable})
-	if wait := b.schedule.Next.Sub(0); wait != maxRetryAfter {
-		t.Errorf("the next probe is in %v", wait)
-	}
-}
-
 func TestMessagesOfARecreatedSubscriptionAreNotPosted(t *testing.T) {
 	f := newFixture(always(Accepted), "a")
 	f.generation = model.FirstGeneration(2)
@@ -205,7 +188,7 @@ func TestMessagesOfARecreatedSubscriptionAreNotPosted(t *testing.T) {
 func TestMessageIsReturnedWhenItsLeaseCannotCoverARequest(t *testing.T) {
 	f := newFixture(always(Accepted), "a")
 	f.run(10 * time.Millisecond)
-	f.now = f.now.Add(maxQueueTime)
+	f.now = f.now.Add(leaseMargin)
 	if e := f.Poll(f.now); len(e.Requests) > 0 || !slices.ContainsFunc(e.Calls, func(c *Call) bool {
 		return c.kind == unsent
 	}) {
@@ -239,32 +222,13 @@ func TestMessageThatCrashesTheEndpointIsDeadLetteredAlone(t *testing.T) {
 	}
 }
 
-func TestFirstBrokenConnectionUsesNoAttempt(t *testing.T) {
-	// The message fails twice while others are accepted, but the endpoint may have closed an idle connection.
-	failures := []Outcome{{Result: Ambiguous}, {Result: Ambiguous, Broken: true}}
-	f := newFixture(func(o model.Offset) Outcome {
-		if o > 0 || len(failures) == 0 {
-			return Outcome{}
-		}
-		next := failures[0]
-		failures = failures[1:]
-		return next
-	}, "a", "b", "c", "d")
-	f.run(time.Second)
-	if len(f.attempts) > 0 || len(f.acked) != 4 {
-		t.Errorf("attempts %v, acked %v", f.attempts, f.acked)
-	}
-}
-
 func TestOnlyPostedMessagesReportTheEndpointsError(t *testing.T) {
-	for _, result := range []Result{Unavailable, Ambiguous} {
-		f := newFixture(func(model.Offset) Outcome {
-			return Outcome{Result: result, Error: "HTTP 503", Detail: "a part of the body"}
-		}, "a", "a", "a")
-		f.run(time.Second)
-		if want := map[model.Offset]string{0: "HTTP 503"}; !maps.Equal(f.reported, want) {
-			t.Errorf("result %d: reported %v, want %v", result, f.reported, want)
-		}
+	f := newFixture(func(model.Offset) Outcome {
+		return Outcome{Result: Unavailable, Error: "HTTP 429", Detail: "a part of the body"}
+	}, "a", "a", "a")
+	f.run(time.Second)
+	if want := map[model.Offset]string{0: "HTTP 429"}; !maps.Equal(f.reported, want) {
+		t.Errorf("reported %v, want %v", f.reported, want)
 	}
 }
 
@@ -282,14 +246,14 @@ func TestAbortedRequestReportsNoError(t *testing.T) {
 
 func TestBackoffDoublesPerRoundAndShrinksWithSuccesses(t *testing.T) {
 	const concurrency = 16
-	b, started := backoff{window: concurrency}, uint64(0)
+	b, started := backoff{isFromPubSub: true, window: concurrency}, uint64(0)
 	// round returns the delay after a full window of requests.
 	round := func(result Result) time.Duration {
 		first := started + 1
 		started += uint64(b.limit(concurrency))
 		b.until = 0
 		for request := first; request <= started; request++ {
-			b.record(0, &Message{request: request}, result, started, concurrency)
+			b.record(0, &Message{request: request}, &Outcome{Result: result}, started, concurrency)
 		}
 		return b.until.Sub(0)
 	}

@@ -132,10 +132,6 @@ func (m *Machine) ackApplied(h group.Host, p *proposal, c *state.AckCommand, out
 		for j, place := range w.places {
 			w.results[place] = out.Acks[i][j]
 		}
-		if st := m.state.Subscription(w.id); st != nil && st.Breaker().Enabled {
-			m.scope(st).probesAcked(&c.Acks[i], out.Acks[i])
-			m.scope(st).syncBreaker(h)
-		}
 		m.finish(h, w, &call.Acked{Results: w.results, Refused: out.Refused[i]}, nil)
 	}
 	m.flushAcks(h)
@@ -153,11 +149,8 @@ func (m *Machine) ackApplied(h group.Host, p *proposal, c *state.AckCommand, out
 
 // awaitsAcks reports whether an ack can make a structural command due.
 func (ls *leadSubscription) awaitsAcks() bool {
-	return ls.gate.MustClose() || (ls.delivery != nil && ls.delivery.awaitsMembers())
+	return ls.delivery != nil && ls.delivery.awaitsMembers()
 }
-
-// maxDelay bounds the delay of a nack.
-const maxDelay = time.Hour
 
 // serveNack gives messages back.
 func (m *Machine) serveNack(
@@ -167,8 +160,8 @@ func (m *Machine) serveNack(
 	case len(req.Offsets) == 0:
 		m.finish(h, w, nil, model.Invalid("offsets", "must name at least one message to nack"))
 		return
-	case req.Delay < 0 || req.Delay > maxDelay:
-		m.finish(h, w, nil, model.Invalid("delay", "is %v; at most %v is allowed", req.Delay, maxDelay))
+	case req.Delay < 0 || req.Delay > call.MaxBackoff:
+		m.finish(h, w, nil, model.Invalid("delay", "is %v; at most %v is allowed", req.Delay, call.MaxBackoff))
 		return
 	}
 	ls.moved(req.Member, h.Now())
@@ -199,8 +192,8 @@ func (m *Machine) serveExtend(
 }
 
 func checkExtension(by time.Duration) *model.Error {
-	if by != 0 && (by < minAckDeadline || by > maxAckDeadline) {
-		return model.Invalid("extension", "is %v; use %v to %v", by, minAckDeadline, maxAckDeadline)
+	if by != 0 && (by < call.MinTimeout || by > call.MaxTimeout) {
+		return model.Invalid("extension", "is %v; use %v to %v", by, call.MinTimeout, call.MaxTimeout)
 	}
 	return nil
 }

@@ -118,8 +118,8 @@ func (d *orderedDelivery) beginIdleGrant(h group.Host, req *call.Grant, allowed 
 	s := d.session(req.Member)
 	previous := s.grantID
 	s.grantID = 0
-	// Without room, the pull must wait at the coordinator. Probes have an order of their own.
-	if !req.Incremental.On || allowed.of(0) == 0 || t.probing {
+	// Without room, the pull must wait at the coordinator.
+	if !req.Incremental.On || allowed.of(0) == 0 {
 		return nil
 	}
 	isIdle := func(p model.Partition) bool { return d.at(p).isIdle(d.noted(p)) }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/assert"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -33,9 +34,9 @@ func (m *Machine) applied(h group.Host, p *proposal, out state.Outcome) {
 		m.lapseApplied(h, p, c, out)
 	case *state.NackCommand:
 		if expiry, ok := c.Nack.(*state.ReturnCommand); ok && len(p.waits) == 0 {
-			m.startDelays(h, expiry.ID, expiry, &out, 0)
+			m.startDelays(h, expiry.ID, expiry, &out, &call.NackCursors{})
 		}
-		m.applied(h, &proposal{c.Nack, p.waits}, out)
+		m.applied(h, &proposal{command: c.Nack, waits: p.waits}, out)
 	case *state.ExtendCommand:
 		m.finish(h, p.waits[0], p.waits[0].said.resp, out.Err)
 	case *state.LeaseCommand:
@@ -48,7 +49,9 @@ func (m *Machine) applied(h group.Host, p *proposal, out state.Outcome) {
 	case *state.PauseCommand:
 		m.pauseApplied(h, p, c, out)
 	case *state.BreakerCommand:
-		m.breakerApplied(h, c)
+		m.structuralApplied(h, c.ID)
+	case *state.ResetBreakerCommand:
+		m.resetApplied(h, c.ID)
 	case *state.SkipMessageCommand:
 		m.skipMessageApplied(h, p, c, out)
 	case *state.LossCommand:
@@ -130,7 +133,6 @@ func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
 	}
 	if st := m.state.Subscription(id); st != nil {
 		m.scope(st).adoptSettings(h)
-		m.scope(st).syncBreaker(h)
 	}
 	m.wake(h, id)
 	if st := m.state.Subscription(id); st != nil {
@@ -155,16 +157,32 @@ func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
 	m.noteDeadline(h, id)
 }
 
-// adoptSettings corrects the timers of a leader that began without the subscription's settings.
+// adoptSettings corrects the timers of a leader that began without the subscription's settings, and closes a breaker
+// that was turned off.
 func (s scope) adoptSettings(h group.Host) {
-	if !s.ls.awaitsSettings {
+	t := s.m.terms(h, s.st.ID())
+	if !s.ls.known {
 		return
 	}
-	t := s.m.terms(h, s.st.ID())
-	if s.ls.known {
+	if s.ls.awaitsSettings {
 		s.ls.awaitsSettings = false
 		s.m.delivery(s.st).restartTimers(h, &t)
 	}
+	if !t.breaker && t.statesVerdicts && s.st.Breaker().Unproven > 0 {
+		s.resetBreaker(h)
+	}
+}
+
+// controlDue returns the command that a pause or the breaker needs now, or nil.
+func (s scope) controlDue(h group.Host) state.Command {
+	t := s.m.terms(h, s.st.ID())
+	switch {
+	case h.Now() >= s.ls.resumeAt:
+		return &state.PauseCommand{ID: s.st.ID(), Resume: true, Until: s.st.Pause().Until}
+	case !s.ls.known:
+		return nil
+	}
+	return s.breakerV7Due(&t)
 }
 
 func (m *Machine) structural(h group.Host, id model.SubscriptionID, ls *leadSubscription) state.Command {

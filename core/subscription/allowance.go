@@ -12,13 +12,13 @@ import (
 // With flow control, half of the member's buffer is reserved in equal parts for the partitions that it can handle at
 // once, so that stuck ones leave room for the rest. The other half is a pool, which keeps a single busy partition fast.
 type allowance struct {
-	member   uint64 // in all partitions together, by the subscription's limits
+	member   uint64 // in all partitions together, by its credit
 	reserved uint64 // messages that each partition may have out
 	pool     uint64 // what is left for those beyond
 }
 
 func (d *orderedDelivery) allowance(m model.MemberID, t *terms) allowance {
-	a := allowance{member: min(d.room(m, t), t.quota), reserved: math.MaxUint64}
+	a := allowance{member: t.credit.messages, reserved: math.MaxUint64}
 	s, owned := d.session(m), d.ownedBy(m)
 	if s == nil || s.flow.Buffer == 0 {
 		return a

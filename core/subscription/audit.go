@@ -3,6 +3,7 @@ package subscription
 import (
 	"cmp"
 
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
@@ -63,14 +64,14 @@ func (ls *leadSubscription) auditTimers(a *audit.Report, st *state.Subscription)
 		return
 	}
 	timeout := cmp.Or(ls.settings.SessionTimeout, model.DefaultSessionTimeout)
-	timeout = min(max(timeout, minSessionTimeout), maxSessionTimeout)
+	timeout = min(max(timeout, call.MinTimeout), call.MaxTimeout)
 	for _, s := range ls.sessions { // order: see audit.Report
 		if !s.ending {
-			a.Deadline("a session", s.end(timeout), proposeRetry)
+			a.Deadline("a session", s.end(timeout), commitTime)
 		}
 	}
 	if ls.settings.ExpireWhenUnusedIn > 0 && len(st.Members()) == 0 && !st.Ending() {
-		a.Deadline("a subscription's expiry", a.Now().Add(max(expiryLook, comeBack)), 0)
+		a.Deadline("a subscription's expiry", a.Now().Add(expiryMargin), 0)
 	}
 }
 
@@ -86,11 +87,11 @@ func (d *orderedDelivery) auditLeases(a *audit.Report) {
 		a.Require("only delivered messages are leased", mem.leased <= delivered)
 		a.Require("pulls go on within the delivered messages", mem.position <= delivered)
 		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {
-			a.Deadline("an ordered lease", mem.leases[i].deadline, proposeRetry)
+			a.Deadline("an ordered lease", mem.leases[i].deadline, commitTime)
 		}
 	}
 }
 
 func (d *sharedDelivery) auditLeases(a *audit.Report) {
-	a.Deadline("a shared lease", d.deadline(nil), proposeRetry)
+	a.Deadline("a shared lease", d.deadline(nil), commitTime)
 }

@@ -31,11 +31,11 @@ type backlog struct {
 }
 
 // backlogSummaries caches a backlog for each kind of terms.
-type backlogSummaries struct{ all, early, untried *backlog }
+type backlogSummaries struct{ all, untried *backlog }
 
 // forgetUnreceived follows an extension, which can show that a client has received a message after all.
 func (s *backlogSummaries) forgetUnreceived() {
-	for _, b := range []*backlog{s.all, s.early, s.untried} {
+	for _, b := range []*backlog{s.all, s.untried} {
 		if b != nil && b.hasUnreceived {
 			*s = backlogSummaries{}
 		}
@@ -83,10 +83,8 @@ func (b *backlog) room(session uint64, t *terms) uint64 {
 // backlog returns the current summary of a shared subscription.
 func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
 	now, cached := h.Now(), &d.summaries.all
-	if !t.admits.Failed {
+	if t.credit.retries == 0 {
 		cached = &d.summaries.untried
-	} else if t.yieldsLastAttempts {
-		cached = &d.summaries.early
 	}
 	if b := *cached; b != nil && d.isCurrent(b, now, t) {
 		return b
@@ -112,10 +110,8 @@ func (d *sharedDelivery) backlog(h group.Host, t *terms) *backlog {
 	return b
 }
 
-// backlogExpiry returns when a summary that is built now misses the end of a delay. Thousands of failed messages end
-// theirs at as many moments, and each summary visits them all, so their redeliveries may be a little late.
+// backlogExpiry returns when a summary that is built now misses the end of a delay.
 func (d *sharedDelivery) backlogExpiry(now model.Mono) model.Mono {
-	const latePerFailure = 10 * time.Microsecond
 	failed := 0
 	for i := range d.st.Partitions() {
 		failed += len(d.st.Partitions()[i].Failed())
@@ -203,9 +199,9 @@ func (b *backlog) addKeyed(p notedPartition, n model.Partition, now model.Mono, 
 	}
 }
 
-// withheld reports whether a message is delayed, is being dead-lettered, or is a retry that the terms do not admit.
+// withheld reports whether a message is delayed, is being dead-lettered, or is a retry beyond the pull's credit.
 func (p notedPartition) withheld(o model.Offset, now model.Mono, t *terms) bool {
-	if f := p.Failure(o); f != nil && !t.admitsRetry(f) {
+	if t.credit.retries == 0 && p.Failure(o) != nil {
 		return true
 	}
 	return p.delayEnd(o) > now || p.Closed(o, t.attempts)

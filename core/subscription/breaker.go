@@ -1,197 +1,216 @@
 package subscription
 
 import (
-	"fmt"
-	"time"
-
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
-	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
-// ExcusedFailures counts the failures that this replica has applied without an attempt, because of a pause or a
-// circuit breaker.
-func (m *Machine) ExcusedFailures() uint64 { return m.excused }
+// The circuit breaker is the one rule for outages, broken workers and bad messages. It does not guess whose fault a
+// failure is. It lets dead letters happen, and bounds the number that lack evidence:
+//
+//  1. A message is proven bad once a member that has failed it succeeds with a message that it has received later.
+//     An earlier one is no evidence: its job may have begun before an outage, and clients collect their acks.
+//  2. Every other dead letter is unproven. It counts for its member and for the subscription, until that member, or
+//     any member, succeeds with a later delivery. Members without any success also share one count, because a broken
+//     worker that exits at each failure returns as a new member.
+//  3. At call.BreakerBudget, the breaker of that member or subscription is open. Unproven failures then use no attempt,
+//     and a member gets one retry per retryInterval. If only its own breaker is open, no failure of it uses an attempt.
+//     Untried messages are never held back.
+//  4. The end of what may have been an outage voids all evidence. A second outage would otherwise prove every message
+//     that has failed in the first. That is a success after the breaker has opened, or after a streak: ten first
+//     failures in a row. With long backoffs or slow failures, an outage can end before any dead letter.
+//  5. In ordered mode, a member that fails under an open breaker gives up the failed partitions, and gets none for
+//     exclusionTime. That includes the subscription's breaker, because the healthy members may have nothing to do.
+//
+// For example, with five attempts and an outage from t=0 to t=60:
+//
+//	t=0     messages fail, and each failure uses an attempt
+//	t=1.5   ten have become dead letters; the others keep their last attempt
+//	t=60    a retry succeeds, and all other retries follow at once
+//
+// This file has the rule, and breaker_entries.go connects it to the log. Only the subscription's count is replicated.
 
-// controlDue returns the command that a pause or the breaker needs now, or nil.
-func (s scope) controlDue(h group.Host) state.Command {
-	st, gate := s.st, &s.ls.gate
-	t := s.m.terms(h, st.ID())
-	switch {
-	case h.Now() >= s.ls.resumeAt:
-		return &state.PauseCommand{ID: st.ID(), Resume: true, Until: st.Pause().Until}
-	case !s.ls.known:
-		return nil
-	case t.breaker && !st.Breaker().Enabled:
-		return &state.BreakerCommand{ID: st.ID(), Action: state.BreakerEnable}
-	case !t.breaker && st.Breaker().Enabled:
-		return &state.BreakerCommand{ID: st.ID(), Action: state.BreakerDisable}
-	case h.Now() >= gate.TripAt() && s.mustOpen(h):
-		return &state.BreakerCommand{ID: st.ID(), Action: state.BreakerOpen}
-	case gate.MustClose():
-		return &state.BreakerCommand{ID: st.ID(), Action: state.BreakerClose, Leased: s.m.delivery(st).leasedEnds()}
-	case !st.Pause().On && gate.MayForce(st.Breaker(), h.Now()):
-		return s.forceDeadLetter(h, &t)
+// leasedMessage is a message as a member has got it.
+type leasedMessage struct {
+	state.Place
+	leasedAt model.Mono
+}
+
+// outcome is an ack or a failure, at the time at which the leader has learned of it.
+type outcome struct {
+	leasedMessage
+	at model.Mono
+}
+
+// unprovenCount counts dead letters since a success.
+type unprovenCount struct {
+	letters uint32
+	since   model.Mono // the first of them
+}
+
+func (c *unprovenCount) add(now model.Mono) {
+	if c.letters == 0 {
+		c.since = now
 	}
-	return nil
+	c.letters++
 }
 
-func (s scope) mustOpen(h group.Host) bool {
-	d := s.m.delivery(s.st)
-	return s.ls.gate.MustOpen(h.Now(), breaker.Backlog{
-		OldestLease: d.oldestLease,
-		HasUntried:  func() bool { return d.hasUntried(h) },
-		Failed:      countSearchable(s.st),
-	})
+// isEndedBy reports whether a success resets the count. Each long job from before an outage would otherwise allow
+// a whole budget of dead letters when it ends.
+func (c *unprovenCount) isEndedBy(success leasedMessage) bool {
+	return c.letters > 0 && success.leasedAt > c.since
 }
 
-// countSearchable returns the number of failed messages that the breaker may try at a quick pace.
-func countSearchable(s *state.Subscription) (failed uint64) {
-	// In ordered mode, scheduled probes soon reach the one failed message of each partition.
-	if !s.Shared() {
+// memberRecord is what the rule knows of a member.
+type memberRecord struct {
+	unproven unprovenCount
+	proposed uint32 // unproven last attempts whose entries are not applied yet
+
+	succeededFrom model.Mono // the latest delivery of which it has acked a message; 0: none
+	highestAck    map[model.Partition]outcome
+
+	retryAt   model.Mono // the earliest time of its next retry under an open breaker
+	excusedAt model.Mono // its latest failure under an open breaker; 0: none
+}
+
+// evidence is the failure that a later success can prove. The zero value is none.
+type evidence struct {
+	outcome
+	member *memberRecord
+}
+
+// breaker is the leader's memory of a subscription's circuit breaker.
+type breaker struct {
+	unproven  unprovenCount // follows the replicated count
+	voidAt    model.Mono    // earlier failures cannot be proven
+	streak    uint32        // unproven first failures since the last success
+	streakAt  model.Mono    // when those last reached the budget
+	newcomers uint32        // unproven dead letters of members without a success, since such a member had its first
+	// unattributed stands for the holders that are no members: a push endpoint, the callers of Pub/Sub's Pull, and
+	// consumers whose leases have outlived their sessions.
+	unattributed memberRecord
+
+	failedAt    model.Mono // the latest failure that used an attempt
+	pacedUntil  model.Mono // the latest retryAt of any member
+	isResetting bool       // a state.ResetBreakerCommand is under way
+}
+
+func (b *breaker) isOpen() bool { return b.unproven.letters >= call.BreakerBudget }
+
+// isOpenFor reports whether a member's own breaker is open.
+func (b *breaker) isOpenFor(m *memberRecord) bool {
+	letters := m.unproven.letters
+	if m.succeededFrom == 0 {
+		letters = max(letters, b.newcomers)
+	}
+	return letters+m.proposed >= call.BreakerBudget
+}
+
+// isProven reports whether a message is known to be bad.
+func (b *breaker) isProven(e *evidence) bool {
+	if e.member == nil || e.at <= b.voidAt {
+		return false
+	}
+	if e.member.succeededFrom > e.at {
+		return true
+	}
+	// A member that has prefetched the whole backlog gets no further delivery. It starts the messages of one
+	// partition in order.
+	ack := e.member.highestAck[e.Partition]
+	isLater := ack.Offset > e.Offset && ack.leasedAt >= e.leasedAt
+	// An ack can overtake a nack. But before a streak, a quick job has more likely overtaken one that an outage has hit.
+	return isLater && ack.at >= min(e.at, b.streakAt)
+}
+
+// verdict is what the rule says of a failure.
+type verdict uint8
+
+const (
+	unproven verdict = iota // it uses an attempt while the subscription's budget lasts
+	proven
+	excused
+)
+
+// judge decides on a message's latest failure.
+func (b *breaker) judge(earlier, latest *evidence) verdict {
+	isBroken := b.isOpenFor(latest.member) && !b.isOpen()
+	switch {
+	case isBroken:
+		return excused
+	case b.isProven(earlier), b.isProven(latest):
+		return proven
+	case b.isOpen():
+		return excused
+	}
+	return unproven
+}
+
+// failed follows a failure that has used an attempt. It keeps the evidence that the most successes can prove.
+func (b *breaker) failed(now model.Mono, earlier *evidence, latest evidence) {
+	b.failedAt = now
+	if isFirst := earlier.member == nil; isFirst && !b.isProven(&latest) {
+		b.streak++
+		if b.streak == call.BreakerBudget {
+			b.streakAt = now
+		}
+	}
+	isSameRun := earlier.member == latest.member && earlier.at > b.voidAt
+	if !isSameRun && !b.isProven(earlier) {
+		*earlier = latest
+	}
+}
+
+// deadLettered charges an unproven dead letter to its member.
+func (b *breaker) deadLettered(now model.Mono, m *memberRecord) {
+	m.unproven.add(now)
+	if m.succeededFrom == 0 {
+		b.newcomers++
+	}
+}
+
+// succeeded takes a member's ack.
+func (b *breaker) succeeded(m *memberRecord, ack outcome) {
+	// A streak that an earlier delivery ends was only an ack that its client had collected.
+	if b.streak >= call.BreakerBudget && ack.leasedAt > b.streakAt {
+		b.voidAt = ack.at
+	}
+	b.streak = 0
+
+	if m.succeededFrom == 0 {
+		b.newcomers = 0
+		m.highestAck = map[model.Partition]outcome{}
+	}
+	m.succeededFrom = max(m.succeededFrom, ack.leasedAt)
+	if m.unproven.isEndedBy(ack.leasedMessage) {
+		m.unproven = unprovenCount{}
+	}
+	if ack.Offset >= m.highestAck[ack.Partition].Offset {
+		m.highestAck[ack.Partition] = ack
+	}
+}
+
+// follow takes the replicated count.
+func (b *breaker) follow(now model.Mono, letters uint32) {
+	if b.isOpen() && letters == 0 {
+		b.voidAt = now
+	}
+	if b.unproven.letters == 0 {
+		b.unproven.since = now
+	}
+	b.unproven.letters = letters
+}
+
+// retried follows a retry under an open breaker.
+func (b *breaker) retried(now model.Mono, m *memberRecord) {
+	m.retryAt = now.Add(retryInterval)
+	b.pacedUntil = m.retryAt
+}
+
+// excludedUntil returns until when a member of an ordered subscription gets no partitions, or 0.
+func (b *breaker) excludedUntil(m *memberRecord) model.Mono {
+	if m.excusedAt == 0 || (!b.isOpen() && !b.isOpenFor(m)) {
 		return 0
 	}
-	for i := range s.Partitions() {
-		failed += uint64(len(s.Partitions()[i].Failed()))
-	}
-	return failed
-}
-
-// forceDeadLetter gives up on a message that has failed as a scheduled probe twice. No untried message is
-// left, and this one keeps those behind it from being tried. It waits until the message has failed as often as the
-// subscription allows.
-func (s scope) forceDeadLetter(h group.Host, t *terms) state.Command {
-	at, f := s.ls.blocking, (*state.Failure)(nil)
-	if at != nil {
-		f = s.st.Partition(at.Partition).Failure(at.Offset)
-	}
-	if _, hasTopic := s.m.letterTopic(h, s.st); !hasTopic || f == nil || f.Exhausted(t.attempts) {
-		return nil
-	}
-	isLeased := s.m.delivery(s.st).leaseOf(*at).Holder != 0
-	if f.Failures() < t.attempts || isLeased {
-		return nil
-	}
-	part := s.noted(at.Partition)
-	return &state.SkipMessageCommand{ID: s.st.ID(), At: *at, Cause: state.CauseBreaker,
-		LastError: part.lastError(at.Offset), Fence: part.Fence()}
-}
-
-// syncBreaker updates the leader's memory after entries that may have changed the breaker or ended probes.
-func (s scope) syncBreaker(h group.Host) {
-	s.ls.gate.Sync(s.st.Breaker(), h.Now())
-	if !s.st.Breaker().Open {
-		s.ls.blocking = nil
-		return
-	}
-	s.ls.gate.EndProbes(func(p breaker.Probe) bool {
-		at := state.Place{Partition: p.Partition, Offset: p.Offset}
-		if s.m.delivery(s.st).leaseOf(at).Holder != 0 {
-			return false
-		}
-		// A probe that was returned unsent, or whose member left, has not failed.
-		f := s.st.Partition(p.Partition).Failure(p.Offset)
-		if f == nil || f.Failures() == p.Failures {
-			return true
-		}
-		// Quick probes reach every key within seconds, so even a short outage would end in dead letters.
-		if p.IsQuick {
-			return true
-		}
-		note := s.noted(p.Partition).notes.edit(p.Offset)
-		if note.failedProbeOf == s.st.Breaker().OpenedAt && s.m.delivery(s.st).blocksOthers(at) {
-			s.ls.blocking = &at
-		}
-		note.failedProbeOf = s.st.Breaker().OpenedAt
-		return true
-	})
-}
-
-// blocksOthers implements delivery.
-func (d *sharedDelivery) blocksOthers(at state.Place) bool {
-	return d.st.Partition(at.Partition).Leases().HasSuccessor(at.Offset)
-}
-
-// blocksOthers implements delivery.
-func (d *orderedDelivery) blocksOthers(at state.Place) bool {
-	mem := d.at(at.Partition)
-	return max(mem.delivered, mem.logEnd) > at.Offset+1
-}
-
-// delivered charges new leases to the breaker. With isProbe, the ranges have one message.
-func (s scope) delivered(h group.Host, member model.MemberID, ranges []call.Range, messages uint64, isProbe bool) {
-	if !isProbe || !s.st.Breaker().Open || len(ranges) == 0 {
-		s.ls.gate.Delivered(h.Now(), messages)
-		return
-	}
-	r := ranges[0]
-	probe := breaker.Probe{
-		PartitionOffset: call.PartitionOffset{Partition: r.Partition, Offset: r.From},
-		Failures:        s.st.Partition(r.Partition).Failure(r.From).Failures(),
-	}
-	if probe.Failures > 0 {
-		s.noted(r.Partition).notes.edit(r.From).probedIn = s.ls.gate.Round()
-	}
-	number := s.ls.gate.ProbeSent(h.Now(), probe, countSearchable(s.st))
-	// The new probe may succeed, so an earlier judgment is void.
-	s.ls.blocking = nil
-	if session := s.ls.sessions[member]; session != nil {
-		session.lastProbe = number
-	}
-}
-
-// probesAcked looks for probes among the items of an ack that was just applied.
-func (s scope) probesAcked(a *state.Ack, results []call.AckResult) {
-	s.ls.gate.Acked(func(m call.PartitionOffset) bool {
-		for i, item := range a.Items {
-			names := item.Partition == m.Partition && (m.Offset < item.Next || item.Ahead.Has(m.Offset))
-			if names && results[i].Err == nil {
-				return true
-			}
-		}
-		return false
-	})
-}
-
-// nextQuota returns when the breaker may next let a waiting pull proceed.
-func (s scope) nextQuota(now model.Mono) model.Mono {
-	at := s.ls.gate.NextAllowance(now, 0)
-	if !s.st.Breaker().Open {
-		return at
-	}
-	for _, session := range s.ls.sessions { // order: it is a minimum
-		at = min(at, s.ls.gate.NextAllowance(now, session.lastProbe))
-	}
-	return at
-}
-
-func (m *Machine) breakerApplied(h group.Host, c *state.BreakerCommand) {
-	if st := m.state.Subscription(c.ID); st != nil {
-		if c.Action == state.BreakerOpen && st.Breaker().Open {
-			h.Note(fmt.Sprintf("subscription %s: the circuit breaker is open, because messages fail and none succeeds",
-				st.Ref()))
-		} else if c.Action == state.BreakerClose {
-			m.lead.subscription(c.ID).health.resumed(h.Now())
-			h.Info(fmt.Sprintf("subscription %s: the circuit breaker is closed, because a probe has succeeded", st.Ref()))
-		}
-	}
-	m.structuralApplied(h, c.ID)
-}
-
-func (s scope) describeBreaker(h group.Host) call.BreakerStatus {
-	b, gate := s.st.Breaker(), &s.ls.gate
-	if !b.Enabled {
-		return call.BreakerStatus{}
-	}
-	status := call.BreakerStatus{State: call.BreakerClosed, BudgetLeft: b.BudgetLeft()}
-	if b.Open {
-		status.State = call.BreakerOpen
-		status.OpenFor = time.Duration(s.m.age(h) - b.OpenedAt)
-		status.ProbeIn = max(0, gate.NextProbe().Sub(h.Now()))
-	} else if gate.Recovering(h.Now()) {
-		status.State = call.BreakerRecovering
-	}
-	return status
+	return m.excusedAt.Add(exclusionTime)
 }

@@ -32,13 +32,6 @@ const (
 	AttributeError        = "tapedeck.dead-letter.error" // only if the last nack had one
 )
 
-// buryRetry is the pause after a step that failed: a topic without a leader may
-// stay so for long, and nothing is dropped meanwhile.
-const buryRetry = 500 * time.Millisecond
-
-// roomRetry is the pause of a letter that has to wait for others to arrive.
-const roomRetry = 50 * time.Millisecond
-
 // burial is the leader's work on one partition's dead letters, step by step:
 // a producer is opened, the message read, its move replicated, its copy
 // published, its end replicated.
@@ -103,7 +96,7 @@ func (m *Machine) bury(h group.Host, st *state.Subscription, ls *leadSubscriptio
 		case b.moving:
 			m.publishLetter(h, st, p, b)
 		case !room.takes(m, ls, b.size):
-			b.retryAt = h.Now().Add(roomRetry)
+			b.retryAt = h.Now().Add(fullRetry)
 		default:
 			m.openLetter(h, st, p, b, offset)
 		}
@@ -157,7 +150,7 @@ func (m *Machine) publishLetter(h group.Host, st *state.Subscription, p model.Pa
 	case outbox.TargetDeleted:
 		m.endLetter(h, st, p, b, true)
 	default:
-		b.retryAt = h.Now().Add(buryRetry)
+		b.retryAt = h.Now().Add(refusedRetry)
 	}
 }
 
@@ -165,7 +158,7 @@ func (m *Machine) publishLetter(h group.Host, st *state.Subscription, p model.Pa
 func (m *Machine) openLetter(h group.Host, st *state.Subscription, p model.Partition, b *burial, offset model.Offset) {
 	source, ok := h.Catalog().TopicByID(st.Topic())
 	if _, to := m.letterTopic(h, st); !ok || !to || int(p) >= len(source.Partitions) {
-		b.retryAt = h.Now().Add(buryRetry)
+		b.retryAt = h.Now().Add(refusedRetry)
 		return
 	}
 	if st.Partition(p).Letters().Producer == 0 && b.producer == 0 {
@@ -210,7 +203,7 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 	}
 	b := ls.burials[a.source]
 	if res, ok := resp.(*call.ReadResult); ok && startsWithGapAt(res, b.offset) { // compaction has removed the message
-		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(buryRetry)
+		b.ask, b.trouble, b.retryAt = 0, nil, h.Now().Add(refusedRetry)
 		m.passDeletedLetter(h, st, a.source, state.Interval{From: b.offset, To: res.Filtered[0].To})
 		m.advance(h, a.id)
 		return
@@ -235,7 +228,7 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 		b.start = true
 	case b.trouble.Reason == model.ReasonOffsetTooOld:
 		// Retention took the message before its move began: like any other.
-		b.retryAt = h.Now().Add(buryRetry)
+		b.retryAt = h.Now().Add(refusedRetry)
 		if !m.scope(st).recordLoss(h, state.Place{Partition: a.source, Offset: b.trouble.Start}) {
 			break
 		}
@@ -245,7 +238,7 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 			m.propose(h, &state.SkipCommand{ID: st.ID(), To: []state.Place{{Partition: a.source, Offset: b.trouble.Start}}})
 		}
 	default:
-		b.retryAt = h.Now().Add(buryRetry)
+		b.retryAt = h.Now().Add(refusedRetry)
 	}
 	m.advance(h, a.id)
 }
@@ -287,7 +280,7 @@ func (m *Machine) beginLetter(h group.Host, st *state.Subscription, p model.Part
 	b.start = false
 	b.busy = m.propose(h, c)
 	if !b.busy {
-		b.retryAt = h.Now().Add(proposeRetry)
+		b.retryAt = h.Now().Add(commitTime)
 	}
 	return nil
 }
@@ -341,7 +334,7 @@ func (m *Machine) endLetter(h group.Host, st *state.Subscription, p model.Partit
 	b.busy = m.propose(h, &state.LetteredCommand{ID: st.ID(), Source: p, Topic: mv.Topic, Target: mv.Partition,
 		Sequence: mv.Sequence, Lost: lost})
 	if !b.busy {
-		b.retryAt = h.Now().Add(proposeRetry)
+		b.retryAt = h.Now().Add(commitTime)
 	}
 }
 
@@ -360,10 +353,6 @@ func (m *Machine) letterApplied(h group.Host, id model.SubscriptionID, p model.P
 // A dead letter whose topic is gone, or takes nothing, holds its partition's
 // cursor for as long as that lasts. Nothing is dropped, and nothing is silent:
 // Describe says it, the operator is told once, and a gauge counts the messages.
-
-// waitsAfter is how long a topic may take for a dead letter before it is called
-// waiting: longer than an election.
-const waitsAfter = 10 * time.Second
 
 // waits says why a dead letter is not in its topic; empty: it is not for long.
 func (m *Machine) waits(h group.Host, st *state.Subscription, b *burial) string {

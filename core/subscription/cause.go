@@ -13,32 +13,41 @@ import (
 var causeNames = [...]string{"unknown", "nacked", "timed-out", "member-lost", "rejected", "skipped",
 	"circuit-breaker"}
 
-// withReason returns the entry for a command. A command that counts attempts is a nack if a
+// withReason returns the entry for a proposal, and judges its failures. A command that counts attempts is a nack if a
 // request waits for it, and an expiry otherwise.
-func (m *Machine) withReason(h group.Host, c state.Command, waits []*wait) state.Command {
-	inner, ok := c.(state.FailingCommand)
+func (m *Machine) withReason(h group.Host, p *proposal) state.Command {
+	inner, ok := p.command.(state.FailingCommand)
 	if !ok {
-		return c
+		return p.command
 	}
-	members, isMembers := c.(*state.MembersCommand)
+	members, isMembers := inner.(*state.MembersCommand)
 	if isMembers && len(members.Died) == 0 {
-		return c // no delivery fails
+		return inner // no delivery fails
 	}
-	why := state.Reason{Cause: state.CauseTimedOut}
+	why, nack := state.Reason{Cause: state.CauseTimedOut}, &call.NackCursors{}
 	if isMembers {
 		why.Cause = state.CauseMemberLost
-	} else if len(waits) > 0 {
-		req := waits[0].req.(*call.NackCursors)
-		why = m.nackReason(h, waits[0], req.Detail)
-		if req.MemberLost {
+	} else if len(p.waits) > 0 {
+		nack = p.waits[0].req.(*call.NackCursors)
+		why = m.nackReason(h, p.waits[0], nack.Detail)
+		if nack.MemberLost {
 			why.Cause = state.CauseMemberLost
 		}
 	}
-	if st := m.state.Subscription(state.SubscriptionOf(inner)); st != nil {
-		why.Timed = true
-		why.Attempts = m.terms(h, st.ID()).attempts
-		why.Deferred = len(waits) > 0 && isDeferral(waits[0].req.(*call.NackCursors))
-		why.ExcusesTripping = st.Breaker().Enabled
+	st := m.state.Subscription(state.SubscriptionOf(inner))
+	if st == nil {
+		return &state.ReasonCommand{Inner: inner, Why: why}
+	}
+	t := m.terms(h, st.ID())
+	why.Timed = true
+	why.Attempts = t.attempts
+	why.Deferred = isDeferral(nack)
+	why.ExcusesTripping = st.BreakerV7().Enabled
+	switch {
+	case nack.Unsent:
+		why.Excused = m.scope(st).failingIn(inner) // see sharedDelivery.nack
+	case t.breaker && t.statesVerdicts && why.Cause != state.CauseRejected:
+		why.Verdicts, p.judged = m.scope(st).judgeFailures(h.Now(), inner, &t)
 	}
 	return &state.ReasonCommand{Inner: inner, Why: why}
 }

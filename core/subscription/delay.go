@@ -12,39 +12,37 @@ import (
 )
 
 // nackTerms returns the subscription's terms with a nack's own delay as the backoff.
-func (m *Machine) nackTerms(h group.Host, id model.SubscriptionID, delay time.Duration) terms {
+func (m *Machine) nackTerms(h group.Host, id model.SubscriptionID, nack *call.NackCursors) terms {
 	t := m.terms(h, id)
-	t.minBackoff, t.maxBackoff = cmp.Or(delay, t.minBackoff), cmp.Or(delay, t.maxBackoff)
+	t.minBackoff, t.maxBackoff = cmp.Or(nack.Delay, t.minBackoff), cmp.Or(nack.Delay, t.maxBackoff)
+	if nack.Unsent {
+		t.maxBackoff = min(t.maxBackoff, call.MaxUnavailableDelay)
+	}
 	return t
 }
 
 // proposeNack proposes a nack, with its delay.
-func (m *Machine) proposeNack(h group.Host, w *wait, nack state.FailingCommand, delay time.Duration) {
-	t := m.nackTerms(h, w.id, delay)
-	m.proposeFor(h, &state.NackCommand{Nack: nack, MinBackoff: t.minBackoff, MaxBackoff: t.maxBackoff}, w)
+func (m *Machine) proposeNack(h group.Host, w *wait, c state.FailingCommand, nack *call.NackCursors) {
+	t := m.nackTerms(h, w.id, nack)
+	m.proposeFor(h, &state.NackCommand{Nack: c, MinBackoff: t.minBackoff, MaxBackoff: t.maxBackoff}, w)
 }
 
-// maxExcusedBackoffs bounds how far excused failures lengthen a delay, which must not outlast the outage by much.
-const maxExcusedBackoffs = 4
-
 // startDelays starts the leader's timers for a nack that was just applied.
-func (m *Machine) startDelays(h group.Host, id model.SubscriptionID, nack state.FailingCommand, out *state.Outcome,
-	delay time.Duration,
+func (m *Machine) startDelays(h group.Host, id model.SubscriptionID, c state.FailingCommand, out *state.Outcome,
+	nack *call.NackCursors,
 ) {
-	t := m.nackTerms(h, id, delay)
-	for _, at := range state.FailedIn(nack, out) {
-		st := m.state.Subscription(id)
-		part := m.noted(st, at.Partition)
+	t := m.nackTerms(h, id, nack)
+	for _, at := range state.FailedIn(c, out) {
+		part := m.noted(m.state.Subscription(id), at.Partition)
 		f := part.Failure(at.Offset)
 		if f == nil {
 			continue
 		}
 		steps := f.Attempts()
-		if st.Breaker().Tripping() { // the failures use no attempts, but nothing else slows them down yet
-			steps = max(steps, min(f.Failures(), maxExcusedBackoffs))
+		if nack.Unsent { // it never uses an attempt, and no breaker paces it
+			steps = f.Failures()
 		}
-		delay := max(t.backoff(steps), m.delivery(st).minDelay(h, f, &t))
-		part.notes.edit(at.Offset).until = h.Now().Add(delay)
+		part.notes.edit(at.Offset).until = h.Now().Add(t.backoff(steps))
 	}
 }
 

@@ -3,10 +3,11 @@ package subscription
 import (
 	"cmp"
 	"maps"
+	"math"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -71,22 +72,12 @@ type delivery interface {
 	// firstLease and leaseOf return the zero value if there is no such lease.
 	firstLease(p model.Partition) healthLease
 	leaseOf(at state.Place) healthLease
-	// oldestLease returns when it began, or model.Never.
-	oldestLease() model.Mono
-	// succeeded takes an ack of a message, before it is proposed.
-	succeeded(now model.Mono, at state.Place)
-	// minDelay returns the least time before a failed message's next attempt.
-	minDelay(h group.Host, f *state.Failure, t *terms) time.Duration
-	// blocksOthers reports whether a later message is known to wait for this one.
-	blocksOthers(at state.Place) bool
+	// acked takes an ack of a leased message, before it is proposed.
+	acked(now model.Mono, at state.Place)
 	// renewUnread returns the call's UnreadExtended.Deliveries.
 	renewUnread(h group.Host, req *call.ExtendUnreadLeases) []uint64
 	// unreceived counts a member's leases that were lost with one of its streams.
 	unreceived(h group.Host, mb *state.Member, t *terms) uint64
-	// hasUntried reports whether a breaker's search has messages left.
-	hasUntried(h group.Host) bool
-	// leasedEnds returns where the leases end that Apply does not know of.
-	leasedEnds() []state.Place
 
 	memberStatus(h group.Host, mb *state.Member) memberStatus
 	partitionStatus(p model.Partition, limited memberLimits, t *terms) partitionStatus
@@ -159,18 +150,17 @@ type terms struct {
 	attempts               uint32        // 0: without end
 	unused                 time.Duration // after which the subscription expires; 0: never
 
-	breaker   bool              // the subscription should have a circuit breaker
-	probing   bool              // it is open
-	quota     uint64            // new leases that a pause or the breaker allows; see memberTerms
-	admits    breaker.Allowance // which messages the breaker allows
-	maxWindow int               // see window.go
-	// yieldsLastAttempts keeps the last attempts of failed messages from the pull; see failing_member.go.
-	yieldsLastAttempts bool
+	breaker bool // the circuit breaker is on, and there is an attempt limit
+	// statesVerdicts says that the cluster version lets entries have state.Verdicts.
+	statesVerdicts bool
 
-	keyed      bool        // shared mode keeps the messages of a key in order
-	shareGroup bool        // a Kafka share group uses the subscription
-	discards   bool        // see model.SubscriptionSettings.Discards
-	scope      *call.Scope // of the pull that is being served
+	keyed      bool // shared mode keeps the messages of a key in order
+	shareGroup bool // a Kafka share group uses the subscription
+	discards   bool // see model.SubscriptionSettings.DropsRejected
+
+	// These belong to the pull that is being served; see memberTerms.
+	scope  *call.Scope
+	credit credit
 }
 
 // terms reads a subscription's settings. A node may be without a catalog for a moment, when
@@ -181,6 +171,10 @@ func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
 	ls := m.lead.subscription(id)
 	if def, ok := h.Catalog().SubscriptionByID(id); ok {
 		ls.settings, ls.known = def.Settings, true
+		ls.statesVerdicts = h.Catalog().ClusterVersion() >= compat.V8
+		if !ls.statesVerdicts && def.HadPushBreaker() {
+			ls.settings.CircuitBreaker = model.On // as the finalization will
+		}
 	}
 	s := ls.settings
 	t := terms{
@@ -189,65 +183,19 @@ func (m *Machine) terms(h group.Host, id model.SubscriptionID) terms {
 		minBackoff: cmp.Or(s.MinBackoff, model.DefaultMinBackoff),
 		member:     uint64(cmp.Or(s.MaxInFlightMember, model.DefaultInFlight)),
 		total:      uint64(s.MaxInFlight), attempts: s.MaxAttempts, unused: s.ExpireWhenUnusedIn,
-		breaker: s.CircuitBreaker == model.On, probing: ls.gate.Probing(), maxWindow: state.MaxFailed,
-		keyed: s.KeyOrdered, shareGroup: s.ShareGroup != "", discards: s.Discards(),
+		breaker: s.HasBreaker(), statesVerdicts: ls.statesVerdicts,
+		keyed: s.KeyOrdered, shareGroup: s.ShareGroup != "", discards: s.DropsRejected(), credit: unlimitedCredit,
 	}
-	t.allow(ls.gate.Allowance(h.Now(), 0))
-	// With key order, new messages are reached only through the ones before them, so spare room would not help.
-	if isTripping := ls.gate.TripAt() != model.Never; isTripping && !t.keyed {
-		t.maxWindow = trippingWindow
+	if t.discards && t.attempts == 0 {
+		t.attempts = math.MaxUint32 // only a reject exhausts a message
 	}
 	t.maxBackoff = max(t.minBackoff, cmp.Or(s.MaxBackoff, model.DefaultMaxBackoff))
-	t.session = min(max(t.session, minSessionTimeout), maxSessionTimeout)
-	t.ack = min(max(t.ack, minAckDeadline), maxAckDeadline)
+	t.session = min(max(t.session, call.MinTimeout), call.MaxTimeout)
+	t.ack = min(max(t.ack, call.MinTimeout), call.MaxTimeout)
 	if !ls.known {
-		t.session, t.ack = maxSessionTimeout, maxAckDeadline
+		t.session, t.ack = call.MaxTimeout, call.MaxTimeout
 	}
 	return t
-}
-
-// memberTerms returns the terms of a member's pull, which can ask for fewer messages than the subscription allows.
-func (m *Machine) memberTerms(h group.Host, st *state.Subscription, id model.MemberID, inFlight uint32) terms {
-	t, ls := m.terms(h, st.ID()), m.lead.subscription(st.ID())
-	if inFlight > 0 {
-		// A client's own limit is for the messages that it has.
-		ownLimit := uint64(inFlight)
-		if mb := st.Member(id); mb != nil {
-			ownLimit += m.delivery(st).unreceived(h, mb, &t)
-		}
-		t.member = min(t.member, ownLimit)
-	}
-	s := ls.sessions[id]
-	isDraining := s != nil && s.drain != nil
-	if st.Pause().On || isDraining {
-		t.quota = 0
-	} else if s != nil {
-		t.allow(ls.gate.Allowance(h.Now(), s.lastProbe))
-	}
-	return t
-}
-
-func (t *terms) allow(a breaker.Allowance) {
-	t.quota = a.Messages
-	t.admits = a
-}
-
-func (t *terms) withoutRetries() terms {
-	untried := *t
-	untried.admits.Failed = false
-	return untried
-}
-
-func (t *terms) withoutLastAttempts() terms {
-	early := *t
-	early.yieldsLastAttempts = true
-	return early
-}
-
-// admitsRetry reports whether a failed message may be delivered again.
-func (t *terms) admitsRetry(f *state.Failure) bool {
-	isYielded := t.yieldsLastAttempts && t.isLastAttempt(f)
-	return t.admits.Failed && !isYielded
 }
 
 func (t *terms) isLastAttempt(f *state.Failure) bool { return f.Attempts()+1 == t.attempts }

@@ -32,7 +32,7 @@ func (m *Machine) discardExhausted(h group.Host, st *state.Subscription, ls *lea
 	}
 	ls.discarding = m.propose(h, c)
 	if !ls.discarding {
-		ls.discardAt = h.Now().Add(proposeRetry)
+		ls.discardAt = h.Now().Add(commitTime)
 	}
 }
 

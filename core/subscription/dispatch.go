@@ -3,7 +3,6 @@ package subscription
 import (
 	"math"
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -18,9 +17,6 @@ import (
 // one pull watches the end of the log for all. Admission affects only cost: the lease
 // entry decides who gets a message, and a new leader starts without reservations.
 // A backlog is divided into ranges instead; see reserve.go.
-
-// reservationTimeout bounds how long a pull that failed, or that reads slowly, delays others.
-const reservationTimeout = 250 * time.Millisecond
 
 // reservation is an admitted pull whose lease entry has not been applied yet.
 type reservation struct {
@@ -43,7 +39,7 @@ func (d *sharedDelivery) recordRead(session uint64, req *call.Deliver) {
 	if i := slices.IndexFunc(d.reservations, func(r reservation) bool { return r.isOf(session, req.Scope) }); i >= 0 {
 		d.reservations[i].read = true
 	}
-	for _, b := range []*backlog{d.summaries.all, d.summaries.early, d.summaries.untried} {
+	for _, b := range []*backlog{d.summaries.all, d.summaries.untried} {
 		if b != nil {
 			b.supply = nil
 		}
@@ -170,7 +166,7 @@ func (d *sharedDelivery) admit(w *wait, b *backlog, now model.Mono, t *terms) bo
 	if supply == 0 && !d.supply(b, t).open {
 		return false
 	}
-	want := min(uint64(req.MaxMessages), b.room(s.joined, t))
+	want := min(uint64(req.MaxMessages), t.credit.messages)
 	if b.suspects > 0 {
 		want = min(want, 1)
 	}
@@ -240,7 +236,6 @@ func (d *sharedDelivery) nextChance(h group.Host) model.Mono {
 }
 
 func (d *sharedDelivery) hasUngranted(h group.Host, mb *state.Member, granted grantedFrom, t *terms) bool {
-	t = d.limitRetries(h, mb.Joined(), t)
 	b := d.backlog(h, t)
 	for p := range d.st.Partitions() {
 		part, pb := &d.st.Partitions()[p], &b.partitions[p]
@@ -250,12 +245,6 @@ func (d *sharedDelivery) hasUngranted(h group.Host, mb *state.Member, granted gr
 		_, isGranted := granted.first[model.Partition(p)]
 		if !isGranted && p >= len(granted.first) && part.Edge() == 0 {
 			return true // the partition was added after the grant
-		}
-		if t.probing { // a grant that had a candidate would not be waiting
-			if len(d.retriable(h, model.Partition(p), t)) > 0 {
-				return true
-			}
-			continue
 		}
 		if pb.ready == 0 && !b.member(mb.Joined()).keyReady {
 			continue

@@ -23,7 +23,8 @@
 //	bury.go     the steps of a dead letter; extract.go  decoding its message
 //	discard.go  exhausted messages of a share group without dead letters
 //	loss.go     messages that retention deletes before their ack
-//	breaker.go  opening and closing the circuit breaker
+//	breaker.go  the rule for failures; breaker_entries.go  its verdicts in the log
+//	credit.go   what a member may get now; durations.go  the times of the leader's policy
 //	pause.go, skip_message.go, recent_skips.go  an operator's controls
 //	health.go   descriptions and views; limits.go  which limit stops a partition; capacity.go  usage of limits
 //	observe.go, outcomes.go, slow_reads.go  the facts of a diagnosis
@@ -44,7 +45,6 @@
 //	dispatch.go   which pulls may read; backlog.go  the summary that decides it
 //	offer.go      the order of a grant; reserve.go  ranges for one pull; lookahead.go  passing busy keys
 //	key_share.go  keys that move to waiting members; window.go  how many messages a partition tracks
-//	probe.go      the probes of an open breaker; failing_member.go  retries that avoid a broken member
 //	scope.go      pulls of only some partitions; isolation.go  last attempts
 //	leaseplan.go  which messages a lease entry may name; deleted_leases.go  which it may skip
 //	ack_leases.go acks that name deliveries; exactly_once.go  changes of that setting

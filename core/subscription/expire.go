@@ -18,17 +18,6 @@ import (
 // meta deletes the definition, unless somebody changed it since. What is left
 // here goes as after any other deletion.
 
-const (
-	// A leader looks for unused subscriptions this often at least: their settings'
-	// time is the log's, and the wall clock may have moved.
-	expiryLook = time.Minute
-	// comeBack is how long a new leader waits before it calls any unused: who could
-	// not reach it during an outage has so long to return.
-	comeBack = time.Minute
-	// endAgain is the pause before meta is asked once more.
-	endAgain = 500 * time.Millisecond
-)
-
 // RecordClock proposes an entry that changes nothing but the log's time, if that is needed.
 func (m *Machine) RecordClock(h group.Host) {
 	m.groups.RecordClock(h)
@@ -63,13 +52,13 @@ func (m *Machine) expiry(h group.Host, st *state.Subscription, after time.Durati
 	if after == 0 || st.Ending() || len(st.Members()) > 0 {
 		return model.Never
 	}
-	left := min(max(after-m.unused(h, st), time.Second), expiryLook)
+	left := min(max(after-m.unused(h, st), time.Second), expiryMargin)
 	return max(h.Now().Add(left), m.returned(after))
 }
 
 // returned is when this leader has given everybody the time to come back.
 func (m *Machine) returned(after time.Duration) model.Mono {
-	return m.lead.since.Add(min(after, comeBack))
+	return m.lead.since.Add(min(after, expiryMargin))
 }
 
 // watch takes subscriptions that may expire over from their definitions: one that
@@ -101,7 +90,7 @@ func (m *Machine) end(h group.Host, st *state.Subscription, ls *leadSubscription
 }
 
 func (m *Machine) endAsked(h group.Host, id model.SubscriptionID, ls *leadSubscription) {
-	ls.ending, ls.endAt = 0, h.Now().Add(endAgain)
+	ls.ending, ls.endAt = 0, h.Now().Add(refusedRetry)
 	m.advance(h, id)
 }
 

@@ -67,7 +67,7 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *state.Subscription, 
 		cursor.Obstacle, cursor.Waits = m.scope(st).obstacle(h, p, status.limit, &t)
 		resp.Cursors = append(resp.Cursors, cursor)
 	}
-	m.scope(st).describeHealth(h, resp)
+	m.scope(st).describeHealth(h, resp, &t)
 	m.scope(st).describeLosses(h, resp)
 	m.scope(st).describeOutcomes(h, resp, &t)
 	m.finish(h, w, resp, nil)
@@ -101,6 +101,16 @@ type View struct {
 	Held       int             // pulls that wait for something to get, at the leader
 	Members    []MemberView    // by id
 	Partitions []PartitionView // by number
+
+	Failed        []FailedView // by partition and offset
+	IsBreakerOpen bool
+}
+
+// FailedView is an unacknowledged message that has failed.
+type FailedView struct {
+	call.PartitionOffset
+	Attempts  uint32
+	IsGivenUp bool // by its consumer or an operator, whatever its attempts
 }
 
 // MemberView is one member's.
@@ -129,11 +139,16 @@ func (m *Machine) Each(f func(id model.SubscriptionID, v View)) {
 			own, _ := s.Held(mb.Joined())
 			v.Members = append(v.Members, MemberView{mb.ID(), mb.Static(), mb.Joined(), own})
 		}
-		for _, p := range s.Partitions() {
+		for n, p := range s.Partitions() {
+			for _, f := range p.Failed() {
+				at := call.PartitionOffset{Partition: model.Partition(n), Offset: f.Offset()}
+				v.Failed = append(v.Failed, FailedView{at, f.Attempts(), f.Cause() >= state.CauseRejected})
+			}
 			v.Returned += p.Returned()
 			v.Partitions = append(v.Partitions, PartitionView{p.Cursor(), p.Owner(), p.Fence(),
 				p.Acked().Within(p.Cursor(), math.MaxUint64)})
 		}
+		v.IsBreakerOpen = s.Breaker().Unproven >= call.BreakerBudget
 		v.Held = m.held(id)
 		v.Lost = s.Losses().Count
 		f(id, v)
@@ -151,6 +166,22 @@ func (m *Machine) held(id model.SubscriptionID) (n int) {
 		}
 	}
 	return n
+}
+
+// Successes counts the acks of unacknowledged messages that this leader has received. It is 0 on a follower.
+func (m *Machine) Successes(id model.SubscriptionID) uint64 {
+	if m.lead == nil || m.lead.subscriptions[id] == nil {
+		return 0
+	}
+	return m.lead.subscriptions[id].successes
+}
+
+// SucceededTo returns the end of the highest of those acks in each partition.
+func (m *Machine) SucceededTo(id model.SubscriptionID) (ends []model.Offset) {
+	for i := range m.lead.subscriptions[id].health.partitions {
+		ends = append(ends, m.lead.subscriptions[id].health.partitions[i].succeededTo)
+	}
+	return ends
 }
 
 // Hash is xxhash64 of the snapshot: equal on replicas that applied the same entries.

@@ -2,9 +2,9 @@ package subscription
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -23,6 +23,7 @@ const (
 	// Rates cover the samples, so 30 to 40 seconds.
 	sampleInterval = 10 * time.Second
 	samples        = 4
+	maxStreak      = 5
 	longSamples    = int(call.LongWindow/sampleInterval) + 1
 	// The trend has a sample for each minute.
 	trendEvery   = int(time.Minute / sampleInterval)
@@ -99,13 +100,13 @@ type healthTracker struct {
 	lastPause pause         // the latest one that has ended
 	skipped   time.Duration // by OutcomeTime, in the pauses that have ended
 
-	resumedAt    model.Mono // the end of the latest pause or outage; 0: none
-	recoveredAt  model.Mono // the end of the latest outage; 0: none
-	absentSince  model.Mono // 0: there is a consumer
-	hasReturned  bool       // a consumer has come back since the last success
-	lastSuccess  model.Mono // 0: none
-	streak       breaker.Streak
-	firstFailure model.Mono // since the last success; 0: none
+	resumedAt    model.Mono             // the end of the latest pause or outage; 0: none
+	recoveredAt  model.Mono             // the end of the latest outage; 0: none
+	absentSince  model.Mono             // 0: there is a consumer
+	hasReturned  bool                   // a consumer has come back since the last success
+	lastSuccess  model.Mono             // 0: none
+	streak       []call.PartitionOffset // the different messages that have failed since then, up to maxStreak
+	firstFailure model.Mono             // since the last success; 0: none
 	lastFailure  model.Mono
 	failure      healthFailure // the last one
 }
@@ -353,7 +354,9 @@ func (t *healthTracker) Failed(now model.Mono, f healthFailure) {
 	}
 	t.lastFailure = now
 	t.failure = f
-	t.streak.Add(f.PartitionOffset)
+	if len(t.streak) < maxStreak && !slices.Contains(t.streak, f.PartitionOffset) {
+		t.streak = append(t.streak, f.PartitionOffset)
+	}
 }
 
 // Failing describes the failures since the last success.

@@ -23,8 +23,7 @@ const (
 
 // isolationOf returns what the next delivery of a message needs. f may be nil.
 func (p notedPartition) isolationOf(f *state.Failure, t *terms) isolation {
-	// Probes need no isolation, because they use no attempt.
-	if f == nil || t.probing {
+	if f == nil {
 		return notIsolated
 	}
 	keepsCrashing := f.Cause() == state.CauseMemberLost && f.Attempts() >= maxSharedCrashes && f.Attempts() < t.attempts

@@ -19,20 +19,6 @@ import (
 // A member with several handlers also states a limit per key, so that one key's backlog cannot fill its buffer. A key
 // that has more than half of that is surplus too.
 
-const (
-	// A member is waiting once its pulls have got nothing for minStarvation, and for waitMemory afterwards. It gets a
-	// key in the meantime, but needs several to stay busy.
-	minStarvation = 100 * time.Millisecond
-	waitMemory    = 2 * time.Second
-	// maxStarvation is how long a member's own pulls may get nothing before it is refilled after all. It may collect
-	// many messages before it acks any.
-	maxStarvation = 3 * time.Second
-	// fullMemory is how long a member counts as busy after a pull that got all it asked for.
-	fullMemory = time.Second
-	// surplusLifetime bounds how long a backlog is reused, because all of these change with time.
-	surplusLifetime = 250 * time.Millisecond
-)
-
 // pullHistory is what a member's pulls show of its capacity. A time of 0 stands for never.
 type pullHistory struct {
 	askingSince model.Mono // of its first grant after its last delivery

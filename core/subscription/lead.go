@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
@@ -13,13 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 	"github.com/tapedeck/tapedeck/core/wire"
-)
-
-const (
-	minSessionTimeout = time.Second
-	maxSessionTimeout = 10 * time.Minute
-	minAckDeadline    = time.Second
-	maxAckDeadline    = 10 * time.Minute
 )
 
 // lead is what a leader remembers; a failover forgets it.
@@ -47,12 +39,14 @@ type lead struct {
 type proposal struct {
 	command state.Command
 	waits   []*wait
+	judged  judgedFailures // nil without a circuit breaker
 }
 
 // leadSubscription is the leader's memory of one subscription.
 type leadSubscription struct {
 	// awaitsSettings says that this leader began without them, so that inherited leases have the longest deadline.
 	awaitsSettings bool
+	statesVerdicts bool // as last known; see terms
 
 	settings     model.SubscriptionSettings // as last known
 	known        bool                       // they were, under this leader
@@ -76,8 +70,8 @@ type leadSubscription struct {
 	outcomes  healthOutcomes
 	resumeAt  model.Mono // the end of a pause
 	skips     recentSkips
-	gate      breaker.Gate
-	blocking  *state.Place // the last probe, if it has failed again and holds up other messages
+	breaker   breaker
+	successes uint64 // see Machine.Successes
 
 	discarding bool       // a state.DiscardCommand is under way
 	discardAt  model.Mono // when to propose one again that raft has dropped
@@ -95,9 +89,9 @@ type session struct {
 	// inherited: it began under an earlier leader, to which it may have reported.
 	inherited bool
 	client    call.ClientInfo // of its latest pull
-	lastProbe uint64          // see breaker.Gate.Allowance
 	drain     *drain          // nil unless the member is stopping
 	work      memberWork
+	record    memberRecord
 	progress
 }
 
@@ -168,13 +162,15 @@ func (m *Machine) propose(h group.Host, c state.Command, waits ...*wait) bool {
 	l := m.lead
 	l.sequence++
 	at, untrusted := l.source.Stamp(group.ReadClocks(h), &l.clock)
+	p := &proposal{command: c, waits: waits}
 	e := state.Entry{
 		Header:  state.Header{Origin: l.origin, Sequence: l.sequence, At: at, Untrusted: untrusted},
-		Command: m.withReason(h, c, waits),
+		Command: m.withReason(h, p),
 	}
-	l.pending[l.sequence] = &proposal{command: c, waits: waits}
+	l.pending[l.sequence] = p
 	if !h.Propose(wire.Encode(&e)) {
 		delete(l.pending, l.sequence)
+		p.judged.release()
 		return false
 	}
 	l.clock.Move(at, untrusted)
@@ -196,7 +192,7 @@ func (m *Machine) proposeFor(h group.Host, c state.Command, waits ...*wait) bool
 }
 
 func proposalDropped() *model.Error {
-	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, proposeRetry,
+	return model.Reasoned(model.ResourceExhausted, model.ReasonThrottled, commitTime,
 		"the coordinator is not accepting changes right now; try again")
 }
 
@@ -216,14 +212,14 @@ func (m *Machine) noteDeadline(h group.Host, id model.SubscriptionID) {
 	}
 	at := model.Never
 	if ls.busy == 0 && (ls.dropped || len(ls.parked) > 0) {
-		at = h.Now().Add(proposeRetry)
+		at = h.Now().Add(commitTime)
 	}
 	if st != nil {
 		at = min(at, m.deadline(h, st, ls))
 	}
 	// The end of a command under way looks at everything again by itself.
 	if at <= h.Now() {
-		at = h.Now().Add(proposeRetry)
+		at = h.Now().Add(commitTime)
 	}
 	ls.nextDeadline = at
 	m.note(h, at)
@@ -234,7 +230,7 @@ func (m *Machine) noteDeadline(h group.Host, id model.SubscriptionID) {
 func (m *Machine) deadline(h group.Host, st *state.Subscription, ls *leadSubscription) model.Mono {
 	at, t := model.Never, m.terms(h, st.ID())
 	if !ls.known {
-		at = h.Now().Add(proposeRetry)
+		at = h.Now().Add(commitTime)
 	}
 	for _, mb := range st.Members() {
 		if s := ls.sessions[mb.ID()]; s != nil && !s.ending {
@@ -246,7 +242,7 @@ func (m *Machine) deadline(h group.Host, st *state.Subscription, ls *leadSubscri
 			at = min(at, b.retryAt)
 		}
 	}
-	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls), ls.resumeAt, ls.gate.TripAt())
+	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls), ls.resumeAt)
 	if t.discards {
 		at = min(at, ls.discardAt)
 	}

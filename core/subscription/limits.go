@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -10,10 +9,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/probe"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
-
-// limitGrace is how long a partition must be without a delivery before a limit is reported,
-// unless a pull got an empty response. Busy consumers reach limits briefly all the time.
-const limitGrace = time.Second
 
 // limitPrefix begins call.CursorState.Waits when a limit stops delivery. The limit's name
 // and a colon follow.
@@ -136,7 +131,7 @@ func (m *Machine) explain(l limit, p *state.Partition, t *terms) string {
 	case limitWindow:
 		leased := int(p.Leased())
 		text = fmt.Sprintf("a partition tracks at most %d messages: %d are leased, %d wait for their key and %d have "+
-			"failed attempts; acknowledge some", t.maxWindow, leased, p.Leases().Len()-leased, len(p.Failed()))
+			"failed attempts; acknowledge some", state.MaxFailed, leased, p.Leases().Len()-leased, len(p.Failed()))
 	case limitIsolation:
 		text = "after a crash or an expired lease, a member gets one message at a time; acknowledge or nack the leased ones"
 	}

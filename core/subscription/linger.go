@@ -14,12 +14,6 @@ import (
 // room, a partition is assigned, messages come back or a pause ends. So nobody
 // has to ask again and again, and who may go on does so at once.
 
-// maxLinger bounds one wait; the gateway asks again, which renews the session.
-const maxLinger = time.Second
-
-// streamRetry is when a stream that ended may be opened again.
-const streamRetry = 20 * time.Millisecond
-
 // linger holds a pull that has nothing to get, unless its wait is over, or half
 // of what may be held is held for such pulls already. False: it is to be answered.
 func (m *Machine) linger(
@@ -119,14 +113,14 @@ func (m *Machine) lingerEnd(h group.Host, st *state.Subscription, ls *leadSubscr
 
 // nextChance returns when the passing of time may next give a waiting pull messages.
 func (m *Machine) nextChance(h group.Host, st *state.Subscription) model.Mono {
-	return min(m.delivery(st).nextChance(h), m.scope(st).nextQuota(h.Now()))
+	return min(m.delivery(st).nextChance(h), m.scope(st).nextRetry(h.Now()))
 }
 
 // endedStream refuses a pull of a stream whose pull before it is not known: to
 // go on from the cursors would send again, unasked, what the client holds.
 func endedStream(st *state.Subscription, req *call.Grant, unknown bool) *model.Error {
 	if unknown {
-		return model.Reasoned(model.Aborted, model.ReasonStreamEnded, streamRetry,
+		return model.Reasoned(model.Aborted, model.ReasonStreamEnded, commitTime,
 			"the coordinator of %s moved, or the session of member %q ended: open the stream again; "+
 				"unacknowledged messages will be redelivered", st.Ref(), req.Member)
 	}

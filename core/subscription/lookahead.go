@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -14,13 +13,8 @@ import (
 // the messages of busy keys, and its lease entry records their keys without leasing them. That
 // reaches as far as a partition's window.
 
-const (
-	// slowLease is the age of a member's oldest lease from which its pulls look ahead. For faster
-	// members, tracking a full window would cost more than other keys would gain.
-	slowLease = 500 * time.Millisecond
-	// maxLookAheads bounds a member's reads in a row that find no head.
-	maxLookAheads = 8
-)
+// maxLookAheads bounds a member's reads in a row that find no head.
+const maxLookAheads = 8
 
 // looksAhead reports whether a member's next pull prefers heads. A grant of heads alone may fill little
 // of the member's room, so an ordinary one follows it.

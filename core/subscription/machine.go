@@ -15,12 +15,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
 
-const (
-	staleMapRetry = 20 * time.Millisecond // until meta's next entry is likely applied here
-	fullRetry     = 100 * time.Millisecond
-	proposeRetry  = 20 * time.Millisecond // after raft dropped a proposal
-)
-
 // Config is one coordinator's. Apply reads none of it.
 type Config struct {
 	Group      model.GroupID // this coordinator's own
@@ -44,7 +38,6 @@ type Machine struct {
 	notes    notes
 
 	deadLetters [len(causeNames)]uint64 // completed by this replica as the leader
-	excused     uint64                  // see ExcusedFailures
 
 	groups     *consumergroup.Machine
 	groupsHost groupsHost
@@ -88,7 +81,6 @@ type wait struct {
 	until   model.Mono
 	session uint64
 	holder  model.MemberID // of the messages of a nack, if known
-	isProbe bool           // a shared delivery that an open circuit breaker has allowed
 	queued  bool           // behind the reservations of other pulls
 	gone    bool           // cancelled or answered: whoever finds it drops it
 	said    *said          // the answer, once this replica is sure that it still leads
@@ -128,7 +120,6 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.lastSeek.observe(h, cmd.Command)
 	out := m.state.Apply(cmd)
 	m.notes.update(m.state, &out.Changes)
-	m.excused += out.Excused
 	if m.lead == nil {
 		return
 	}
@@ -141,6 +132,9 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	if p := m.lead.pending[cmd.Sequence]; p != nil {
 		delete(m.lead.pending, cmd.Sequence)
 		m.activateChanged(p.command)
+		if p.judged != nil {
+			m.judgedApplied(h, p.judged, &out.Changes)
+		}
 		m.applied(h, p, out)
 	}
 }
@@ -201,7 +195,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 		ls.awaitsSettings = !ls.known
 		m.resumeDelays(h, st)
 		ls.resumeAt = m.pauseEnd(h, st)
-		ls.gate.Sync(st.Breaker(), h.Now())
+		ls.breaker.follow(h.Now(), st.Breaker().Unproven)
 		if resumedAt := m.notes.of(id).resumedAt; resumedAt != 0 {
 			ls.health.resumed(h.Now().Add(time.Duration(resumedAt - m.age(h))))
 		}
@@ -368,7 +362,7 @@ func (m *Machine) resolve(h group.Host, t *call.Target) (*model.Subscription, *m
 	catalog := h.Catalog()
 	def, ok := catalog.Subscription(t.Subscription)
 	stale := func() *model.Error {
-		return model.Reasoned(model.Unavailable, model.ReasonStaleMap, staleMapRetry,
+		return model.Reasoned(model.Unavailable, model.ReasonStaleMap, commitTime,
 			"the coordinator has metadata version %d, but the request used version %d; try again",
 			catalog.Version(), t.MapVersion)
 	}

@@ -52,7 +52,7 @@ func (m *Machine) seekApplied(h group.Host, p *proposal, id model.SubscriptionID
 		m.delivery(st).seeked(h, out.Unfinished, &t)
 		ls := m.lead.subscription(id)
 		ls.health.Reset()
-		ls.gate.ForgetProbes()
+		ls.forgetOffsets()
 		ls.skips = recentSkips{}
 	}
 	for _, w := range p.waits {

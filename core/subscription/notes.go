@@ -36,14 +36,12 @@ type partitionNotes struct {
 
 // failureNote belongs to a failure. A new leader keeps only firstAt and lastAt.
 type failureNote struct {
-	offset        model.Offset
-	firstAt       model.Wall        // of the first failure or deferral that this replica has applied, by the age clock
-	lastAt        model.Wall        // of the last failure, by the age clock; 0: it came with a snapshot
-	until         model.Mono        // failure.notBefore on the leader's clock
-	probedIn      uint64            // the breaker's round in which it was last a probe
-	failedProbeOf model.Wall        // the opening of the breaker under which it has last failed as a scheduled probe
-	report        *failureReport    // of the last failure; see notedFailures
-	failedOn      [2]model.MemberID // the first two members
+	offset   model.Offset
+	firstAt  model.Wall     // of the first failure or deferral that this replica has applied, by the age clock
+	lastAt   model.Wall     // of the last failure, by the age clock; 0: it came with a snapshot
+	until    model.Mono     // failure.notBefore on the leader's clock
+	report   *failureReport // of the last failure; see notedFailures
+	evidence evidence
 }
 
 type failureReport struct {

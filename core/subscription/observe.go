@@ -42,6 +42,7 @@ func (s scope) observeAck(h group.Host, asked want) {
 	if item.Void || !part.AcksAnything(item) {
 		return
 	}
+	s.ls.successes++
 	s.ls.health.Succeeded(h.Now(), item.Partition, item.End())
 	d := s.m.delivery(s.st)
 	last := state.Place{Partition: item.Partition, Offset: item.End() - 1}
@@ -53,7 +54,10 @@ func (s scope) observeAck(h group.Host, asked want) {
 	lease := d.leaseOf(last)
 	s.ls.health.Settled(h.Now(), lease)
 	s.countSuccesses(h.Now(), s.holderOf(lease), item)
-	d.succeeded(h.Now(), last)
+	if lease.Holder != 0 {
+		d.acked(h.Now(), last)
+		s.noteSuccess(h, last, lease)
+	}
 }
 
 // observeNack takes a nack that is about to be proposed.
@@ -71,7 +75,8 @@ func (s scope) observeNack(h group.Host, w *wait, req *call.NackCursors) {
 	if w.holder = s.st.NameOf(lease.Holder); w.holder == "" && s.st.Member(req.Member) != nil {
 		w.holder = req.Member
 	}
-	if req.Unavailable != "" && lease.Holder != 0 {
+	// From cluster version 8 on, an entry records such a failure, and observeFailures sees it.
+	if req.Unavailable != "" && lease.Holder != 0 && !s.ls.statesVerdicts {
 		s.ls.health.Failed(h.Now(), healthFailure{PartitionOffset: last, Member: w.holder,
 			Error: shortenError(req.Unavailable), Unavailable: true})
 	}
@@ -80,9 +85,12 @@ func (s scope) observeNack(h group.Host, w *wait, req *call.NackCursors) {
 // observeFailures takes a nack or an expiry that was just applied.
 func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *state.Outcome) {
 	var nack failureReport
+	isUnavailable := false
 	if len(p.waits) > 0 {
 		req := p.waits[0].req.(*call.NackCursors)
+		isUnavailable = req.Unsent
 		nack.member = p.waits[0].holder
+		nack.text = shortenError(req.Unavailable)
 		if req.Detail != nil {
 			nack.text = shortenError(req.Detail.Error)
 		}
@@ -104,7 +112,6 @@ func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *
 			continue
 		}
 		failingFor := f.FailingFor(s.m.state.Clock().Aged)
-		part.notes.edit(at.Offset).addFailedOn(note.member)
 		if part.FailedAt(at.Offset) < notedFailures {
 			note.failsAlone = s.failsAlone(h.Now(), note.member, s.ls.health.FailingFor(h.Now(), failingFor, 0))
 			part.notes.edit(at.Offset).report = &note
@@ -117,6 +124,7 @@ func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *
 			Member:          note.member,
 			Error:           note.text,
 			FailingFor:      failingFor,
+			Unavailable:     isUnavailable,
 		})
 	}
 }
@@ -129,13 +137,13 @@ func shortenError(text string) string {
 }
 
 // describeHealth adds the facts of a diagnosis to a description.
-func (s scope) describeHealth(h group.Host, d *call.Description) {
+func (s scope) describeHealth(h group.Host, d *call.Description, t *terms) {
 	s.observe(h)
 	now, age := h.Now(), s.m.age(h)
 	d.Health = call.Health{
 		Now:     max(1, h.Wall()),
 		Pause:   s.m.describePause(h, s.st, s.ls),
-		Breaker: s.describeBreaker(h),
+		Breaker: s.describeBreaker(h, t),
 		Failing: s.ls.health.Failing(now),
 		Window:  s.ls.health.Window(now),
 	}
@@ -230,26 +238,6 @@ func (d *orderedDelivery) leaseOf(at state.Place) healthLease {
 	return healthLease{}
 }
 
-func (d *orderedDelivery) oldestLease() model.Mono {
-	oldest := model.Never
-	for p := range d.st.Partitions() {
-		if lease := d.firstLease(model.Partition(p)); lease.Holder != 0 {
-			oldest = min(oldest, lease.Since)
-		}
-	}
-	return oldest
-}
-
-func (d *orderedDelivery) leasedEnds() (ends []state.Place) {
-	for i := range d.st.Partitions() {
-		p := model.Partition(i)
-		if end := max(d.at(p).leased, d.at(p).reportedEnd); end > d.st.Partitions()[i].Cursor() {
-			ends = append(ends, state.Place{Partition: p, Offset: end})
-		}
-	}
-	return ends
-}
-
 func (d *sharedDelivery) firstLease(p model.Partition) healthLease {
 	for l := range d.noted(p).timedLeases() {
 		if l.State.Expires() {
@@ -267,18 +255,3 @@ func (d *sharedDelivery) leaseOf(at state.Place) healthLease {
 	}
 	return healthLease{Holder: held.Session, Offset: at.Offset, Since: part.notes.timers.Since(at.Offset)}
 }
-
-func (d *sharedDelivery) oldestLease() model.Mono {
-	oldest := model.Never
-	for p := range d.st.Partitions() {
-		for l := range d.noted(model.Partition(p)).timedLeases() {
-			if l.State.Expires() {
-				oldest = min(oldest, l.Since)
-			}
-		}
-	}
-	return oldest
-}
-
-// leasedEnds has nothing to add, because Apply knows the leases.
-func (*sharedDelivery) leasedEnds() []state.Place { return nil }

@@ -39,7 +39,7 @@ func (d *sharedDelivery) nextTurn(h group.Host, c *competing, mb memberBacklog, 
 	// A pull that got nothing tries the other order, because what came first may be unreadable.
 	t := turn{newFirst: c.overtaken%2 == 1, origin: d.next}
 	switch {
-	case !allowed.admits.Failed: // the oldest untried messages go first
+	case allowed.credit.retries == 0: // the oldest untried messages go first
 	case b.suspects > 0:
 	case !d.st.Keyed():
 		t.newFirst, t.sweeps = t.newFirst != d.redelivered, true

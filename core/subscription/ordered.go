@@ -27,7 +27,7 @@ type orderedDelivery struct {
 	inheriting bool       // some partition may not be reassigned yet
 	hasSkipped bool       // some partition has had a skip to tell under this leader
 	shifts     []shift    // by partition
-	settleAt   model.Mono // when a partition that was reassigned too often may move again
+	settleAt   model.Mono // when the passing of time may next allow an assignment
 }
 
 type orderedSession struct {
@@ -79,7 +79,6 @@ type partitionMemory struct {
 	seenCursor  model.Offset // the cursor when this memory was last used
 	reportedEnd model.Offset // of what the owner held at its last report
 
-	logEnd        model.Offset // as far as a pull of one message, such as a probe, has seen it
 	grantedCursor model.Offset // at the last grant that found it active
 
 	deliveredAt model.Mono // of the latest delivery
@@ -198,9 +197,6 @@ func (d *orderedDelivery) grantNew(h group.Host, req *call.Grant, resp *call.Gra
 		resp.Ranges = slices.Grow(resp.Ranges, len(listed))
 	}
 	first, _ := slices.BinarySearch(listed, s.next)
-	if t.probing {
-		listed, first = d.probeOrder(listed, first), 0
-	}
 	for i := range listed {
 		p := listed[(first+i)%len(listed)]
 		r, isGranted := d.grantPartition(h, p, req, resp, &allowed, t)
@@ -222,7 +218,7 @@ func (d *orderedDelivery) grantNew(h group.Host, req *call.Grant, resp *call.Gra
 		owned := d.ownedBy(req.Member)
 		turn, _ := slices.BinarySearch(owned, s.next)
 		s.next = owned[turn%len(owned)] + 1
-	case len(resp.Ranges) > 0 && !t.probing:
+	case len(resp.Ranges) > 0:
 		s.next = resp.Ranges[0].Partition + 1
 	}
 }
@@ -232,7 +228,7 @@ func (d *orderedDelivery) grantPartition(
 	h group.Host, p model.Partition, req *call.Grant, resp *call.Granted, allowed *allowance, t *terms,
 ) (r call.Range, isGranted bool) {
 	mem, part := d.at(p), d.st.Partition(p)
-	if !mem.mayDeliver(part, t) {
+	if !mem.mayDeliver(t) {
 		return r, false
 	}
 	from := part.Cursor()
@@ -254,19 +250,6 @@ func (d *orderedDelivery) grantPartition(
 	}
 	resp.Acked, r.To = tellAcked(part, resp.Acked, r, maxTold)
 	return r, true
-}
-
-// probeOrder rotates a member's partitions, and moves those to the end whose first message has failed.
-func (d *orderedDelivery) probeOrder(owned []model.Partition, first int) []model.Partition {
-	var untried, failed []model.Partition
-	for _, p := range slices.Concat(owned[first:], owned[:first]) {
-		if part := d.st.Partition(p); part.Failure(part.Cursor()) == nil {
-			untried = append(untried, p)
-		} else {
-			failed = append(failed, p)
-		}
-	}
-	return append(untried, failed...)
 }
 
 // manyMessages is what a pull brings at most that names no number.
@@ -359,7 +342,7 @@ func (d *orderedDelivery) hasUngranted(h group.Host, mb *state.Member, granted g
 		part, mem := d.st.Partition(p), d.at(p)
 		from := part.Acked().Free(max(part.Cursor(), mem.position))
 		room := allowed.of(mem.out(part))
-		if granted.misses(p, from) && mem.mayDeliver(part, t) && mem.bound(d.noted(p), from, room, h.Now(), t) > from {
+		if granted.misses(p, from) && mem.mayDeliver(t) && mem.bound(d.noted(p), from, room, h.Now(), t) > from {
 			return true
 		}
 	}
@@ -370,12 +353,6 @@ func (d *orderedDelivery) hasUngranted(h group.Host, mb *state.Member, granted g
 // that this replica still leads: a deposed leader would hand out again what the
 // new one saw acked. A committed skip shows it, a ReadIndex does otherwise.
 func (d *orderedDelivery) deliver(h group.Host, w *wait, req *call.Deliver) {
-	for _, end := range req.Ends {
-		if d.st.InRange(end.Partition) == nil {
-			mem := d.at(end.Partition)
-			mem.logEnd = max(mem.logEnd, end.Offset)
-		}
-	}
 	c := &state.SkipCommand{ID: d.st.ID()}
 	for _, skip := range req.Skips {
 		part := d.st.Partition(skip.Partition)
@@ -424,10 +401,8 @@ func (d *orderedDelivery) finishDeliver(h group.Host, w *wait, req *call.Deliver
 		resp.Ranges = s.run.replay(d.st, req.Member)
 		err = checkCarried(req, resp.Ranges)
 	default:
-		t := d.m.memberTerms(h, d.st, req.Member, req.MaxInFlight)
-		var leased uint64
-		resp.Ranges, leased = d.record(s, req, h.Now(), &t)
-		d.delivered(h, req.Member, resp.Ranges, leased, t.probing)
+		t := d.memberTerms(h, d.st.Member(req.Member), limitsOfDelivery(req))
+		resp.Ranges = d.record(s, req, h.Now(), &t)
 		d.m.noteLeases(h, d.ls, &t)
 	}
 	if err != nil {
@@ -445,11 +420,17 @@ func (d *orderedDelivery) finishDeliver(h group.Host, w *wait, req *call.Deliver
 	d.m.finish(h, w, resp, nil)
 }
 
-// record takes the ranges that may go out into memory. leased counts the messages that were not out yet.
-func (d *orderedDelivery) record(
-	s *orderedSession, req *call.Deliver, now model.Mono, t *terms,
-) (out []call.Range, leased uint64) {
+// record takes the ranges that may go out into memory.
+func (d *orderedDelivery) record(s *orderedSession, req *call.Deliver, now model.Mono, t *terms) (out []call.Range) {
 	allowed := d.allowance(req.Member, t)
+	retried, hasRetry := model.Partition(0), false
+	if t.credit.retries == 1 {
+		retried, hasRetry = d.nextToRetry(req.Ranges)
+	}
+	others := *t
+	if hasRetry {
+		others = t.withoutRetries()
+	}
 	reach := make(map[model.Partition]model.Offset, len(req.Ranges))
 	for _, r := range req.Ranges {
 		part, mem := d.st.Partition(r.Partition), d.at(r.Partition)
@@ -460,22 +441,28 @@ func (d *orderedDelivery) record(
 			from = max(from, mem.position)
 		}
 		leavesGap := r.From > part.Acked().Free(from)
-		if leavesGap || !mem.mayDeliver(part, t) || !d.st.Accepts(req.Member, req.Generation, r.Partition) {
+		if leavesGap || !mem.mayDeliver(t) || !d.st.Accepts(req.Member, req.Generation, r.Partition) {
 			continue
 		}
 		r.From = part.Acked().Free(max(r.From, from)) // a deposed leader may have granted an earlier position
 		wasOut := mem.out(part)
-		r.To = min(r.To, mem.bound(d.noted(r.Partition), r.From, allowed.of(wasOut), now, t))
+		isPacedRetry := hasRetry && r.Partition == retried
+		own := &others
+		if isPacedRetry {
+			own = t
+		}
+		r.To = min(r.To, mem.bound(d.noted(r.Partition), r.From, allowed.of(wasOut), now, own))
 		reach[r.Partition] = max(from, r.To)
 		if r.From >= r.To {
 			continue
 		}
 		mem.delivered, mem.deliveredAt = max(mem.delivered, r.To), now
-		mem.hold(r.To, now, t.ack)
+		if isPacedRetry {
+			d.ls.breaker.retried(now, &d.ls.sessions[req.Member].record)
+		}
+		mem.hold(r.To, now, t.ack, d.ls.breaker.failedAt)
 		d.activate(r.Partition)
-		added := mem.out(part) - wasOut
-		allowed.take(wasOut, added)
-		leased += added
+		allowed.take(wasOut, mem.out(part)-wasOut)
 		for _, open := range part.Open(r) {
 			out = part.Tries(out, open)
 		}
@@ -488,22 +475,12 @@ func (d *orderedDelivery) record(
 			s.run.ranges = append(s.run.ranges, recordedRange{r, d.st.Partition(r.Partition).Fence()})
 		}
 	}
-	return out, leased
+	return out
 }
 
-// mayDeliver reports whether a partition takes part in pulls now. A probe must not wait behind older deliveries.
-func (mem *partitionMemory) mayDeliver(part *state.Partition, t *terms) bool {
-	if mem.isMoving() || t.quota == 0 {
-		return false
-	}
-	if !t.probing {
-		return true
-	}
-	isAllowed := t.admits.Failed
-	if part.Failure(part.Cursor()) == nil {
-		isAllowed = t.admits.Untried
-	}
-	return isAllowed && mem.out(part) == 0
+// mayDeliver reports whether a partition takes part in a pull.
+func (mem *partitionMemory) mayDeliver(t *terms) bool {
+	return !mem.isMoving() && !t.credit.isSuspended
 }
 
 func (d *orderedDelivery) memberStatus(_ group.Host, mb *state.Member) memberStatus {

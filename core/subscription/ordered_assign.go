@@ -113,6 +113,9 @@ func (d *orderedDelivery) assign(h group.Host) []state.Change {
 		return cmp.Compare(a.Joined(), b.Joined())
 	})
 	members = slices.DeleteFunc(members, d.givesUpPartitions)
+	d.inheriting, d.revoking, d.settleAt = false, false, model.Never
+	excluded := d.excludedMembers(members, now, &t)
+	members = slices.DeleteFunc(members, func(mb state.Member) bool { return excluded[mb.ID()] })
 	index := make(map[model.MemberID]int, len(members))
 	for i, mb := range members {
 		index[mb.ID()] = i
@@ -125,17 +128,21 @@ func (d *orderedDelivery) assign(h group.Host) []state.Change {
 		}
 	}
 	certain := now >= d.m.lead.since.Add(ackDeadline)
-	d.inheriting, d.revoking, d.settleAt = false, false, model.Never
-	give, quota := plan(owners, len(members), func(p int) int {
+	rankOf := func(p int) int {
 		r := rank(d.at(model.Partition(p)), &d.st.Partitions()[p], certain)
 		return d.calm(p, r, now, t.session)
-	})
+	}
+	give, quota := plan(owners, len(members), rankOf)
 	var free []int
 	for p := range d.st.Partitions() {
-		mem := d.at(model.Partition(p))
+		mem, part := d.at(model.Partition(p)), &d.st.Partitions()[p]
+		isExcluded := excluded[part.Owner()]
+		if isExcluded {
+			give[p] = len(part.Failed()) > 0 && rankOf(p) != mayNotGive
+		}
 		if !give[p] {
 			mem.handover = handover{}
-			if owners[p] == -1 && !d.isKeptByDrain(model.Partition(p)) {
+			if owners[p] == -1 && !isExcluded && !d.isKeptByDrain(model.Partition(p)) {
 				free = append(free, p)
 			}
 			d.inheriting = d.inheriting || !certain && mem.inheritedOwner
@@ -159,6 +166,24 @@ func (d *orderedDelivery) assign(h group.Host) []state.Change {
 		}
 	}
 	return changes
+}
+
+// excludedMembers returns those that the circuit breaker gives no partitions, unless no other would be left.
+func (d *orderedDelivery) excludedMembers(members []state.Member, now model.Mono, t *terms) map[model.MemberID]bool {
+	if !t.breaker {
+		return nil
+	}
+	excluded := map[model.MemberID]bool{}
+	for _, mb := range members {
+		if until := d.ls.breaker.excludedUntil(&d.ls.sessions[mb.ID()].record); now < until {
+			excluded[mb.ID()] = true
+			d.settleAt = min(d.settleAt, until)
+		}
+	}
+	if len(excluded) == len(members) {
+		return nil
+	}
+	return excluded
 }
 
 func (d *orderedDelivery) awaitsMembers() bool { return d.revoking }

@@ -21,14 +21,14 @@ type orderedLease struct {
 
 // hold takes a lease on what goes out up to an end. What is out already keeps
 // its deadline: to be given again does not renew it. Leases that end almost at
-// the same time are one.
-func (mem *partitionMemory) hold(to model.Offset, now model.Mono, ack time.Duration) {
+// the same time are one, unless a failure lies between them: the breaker needs to know which came after it.
+func (mem *partitionMemory) hold(to model.Offset, now model.Mono, ack time.Duration, failedAt model.Mono) {
 	if to <= mem.leased {
 		return
 	}
 	mem.leased = to
 	deadline := now.Add(ack)
-	if n := len(mem.leases); n > 0 && mem.leases[n-1].deadline <= deadline &&
+	if n := len(mem.leases); n > 0 && mem.leases[n-1].since > failedAt && mem.leases[n-1].deadline <= deadline &&
 		deadline.Sub(mem.leases[n-1].deadline) < ack/64 {
 		mem.leases[n-1].to = to
 		return
@@ -129,7 +129,7 @@ func (mem *partitionMemory) bound(
 	if start := max(from, mem.leased); uint64(state.NoEnd-start) > room {
 		to = start + model.Offset(room)
 	}
-	to = min(to, part.delayedFrom(now), part.isolationEnd(t))
+	to = min(to, part.delayedFrom(now), part.isolationEnd(t), mem.retryEnd(part.Partition, from, &t.credit))
 	if o, ok := firstCondemned(part.Partition, t); ok {
 		to = min(to, max(o, from)) // nothing goes out beyond it until it is moved
 	}
@@ -235,7 +235,7 @@ func (d *orderedDelivery) nack(h group.Host, w *wait, req *call.NackCursors) {
 	if c.Nack.Sequence != 0 {
 		h.Probe(probe.NackProposed)
 	}
-	d.m.proposeNack(h, w, c, req.Delay)
+	d.m.proposeNack(h, w, c, req)
 }
 
 // extend sets the deadlines of what is out. What an earlier leader gave has none here yet.
@@ -383,7 +383,7 @@ func (m *Machine) lapseApplied(h group.Host, p *proposal, c *state.LapseCommand,
 	}
 	m.delivery(st).lapsed(c, &out, len(p.waits) > 0)
 	for _, w := range p.waits {
-		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors).Delay)
+		m.startDelays(h, w.id, c, &out, w.req.(*call.NackCursors))
 		for i, place := range w.places {
 			r := &w.results[place]
 			r.Cursor, r.Err = st.Partition(r.Partition).Cursor(), cmp.Or(r.Err, out.Lapses[i])

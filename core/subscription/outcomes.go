@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -55,6 +56,11 @@ func (s scope) countFailure(now model.Mono, f *state.Failure, report *failureRep
 		holder.work.outcomes.Add(s.ls.health.OutcomeTime(now), counts)
 		holder.work.lastError = report.text
 	}
+}
+
+// hungAfter returns the time from which a running handler counts as hung.
+func (s scope) hungAfter() time.Duration {
+	return cmp.Or(s.ls.settings.StuckAfter, model.DefaultStuckAfter)
 }
 
 // failsAlone reports whether other messages have succeeded on the consumer of a message that has just failed again.

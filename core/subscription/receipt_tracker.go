@@ -25,28 +25,16 @@ import (
 // leases, which its stream renews. Its unread messages are then free soon after the stream has ended.
 
 const (
-	// shortLease is the shortest extension that Google's libraries ask for. A client that cannot reach a node for that
-	// long would lose the messages that it has read, too.
-	shortLease = 10 * time.Second
-	// minUnreadTime is how long a stream can renew the leases of a client that extends, and now does nothing. It is the
-	// deadline with which most of Google's libraries open a stream.
-	minUnreadTime = time.Minute
-
 	// A new client is observed for the time that its first delivery needs at slowLinkRate, within bounds.
-	minObservation = 2 * time.Second
-	slowLinkRate   = 32 << 10 // bytes per second
+	slowLinkRate = 32 << 10 // bytes per second
 
 	// The send window is minWindowBytes, plus what the client can read in windowTime. The buffers of sockets and proxies
 	// would take megabytes. On a slow link, the responses to acks and extensions would wait behind those. Python's
 	// library sends no further request meanwhile, so the leases of messages that it has read would expire.
 	minWindowBytes = 64 << 10
-	windowTime     = time.Second
-	// A client that answers within promptAnswer has not been limited by its link: Google's libraries collect their
-	// extensions for 100 ms. Its rate then counts promptGain times, so that a burst needs few round trips.
-	promptAnswer = 250 * time.Millisecond
-	promptGain   = 3
-	// maxUnreadAge closes the window of a client that is frozen, full or stopping, so that others get the new messages.
-	maxUnreadAge = 3 * time.Second
+	// The rate of a client that answers within promptAnswer counts promptGain times, so that a burst needs few round
+	// trips.
+	promptGain = 3
 	// maxLosses in a row close it too. Go's library opens a new stream twice a minute while it is stopping, and reads
 	// none of them. Each would use an attempt of the same messages. A single loss can be a node's restart.
 	maxLosses = 2
@@ -104,7 +92,7 @@ func (t *receiptTracker) firstUnread() uint64 {
 func (t *receiptTracker) maxUnreadTime() time.Duration {
 	switch {
 	case t.extends:
-		return minUnreadTime
+		return streamDeadline
 	case t.lastRead.number == 0:
 		return t.observation
 	}
@@ -122,7 +110,7 @@ func observationOf(bytes uint64, lease time.Duration) time.Duration {
 	// A client with such a lease answers within it, so only one that has not got the delivery is held back for longer.
 	// Node.js's library is one, and divides its link among five streams.
 	if lease <= shortLease && 2*transfer > shortLease {
-		return min(2*transfer, minUnreadTime)
+		return min(2*transfer, streamDeadline)
 	}
 	return min(max(transfer, minObservation), shortLease)
 }

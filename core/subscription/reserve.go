@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -15,9 +14,6 @@ import (
 // nothing else. Other pulls reserve counts, as dispatch.go describes.
 
 const (
-	// rangePause follows reserved ranges that were not read. Their partition may be unavailable, and
-	// a grant of all partitions lets pulls go around it.
-	rangePause = time.Second
 	// maxRangeLosses is how often in a row a member may lose its ranges before it reads spare messages.
 	maxRangeLosses = 2
 
@@ -46,7 +42,7 @@ func (d *sharedDelivery) knownEnd(p model.Partition) model.Offset {
 // mayReserve reports whether a pull qualifies for ranges, and enough unreserved messages are known.
 func (d *sharedDelivery) mayReserve(h group.Host, req *call.Grant, want uint64, b *backlog, t *terms) bool {
 	session := d.ls.sessions[req.Member].joined
-	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 || want > t.quota ||
+	if d.searches(b) || b.isolates(session) || req.Wait <= 0 || want == 0 ||
 		d.worker(req.Member).overtaken >= maxRangeLosses || h.Now() < d.rangesFrom {
 		return false
 	}
@@ -59,7 +55,7 @@ func (d *sharedDelivery) mayReserve(h group.Host, req *call.Grant, want uint64, 
 // A range at the known end of a log is included too, because only a read finds more there.
 func (d *sharedDelivery) reserveRanges(h group.Host, req *call.Grant, order turn, b *backlog, t *terms) []offered {
 	session := d.ls.sessions[req.Member].joined
-	want := min(uint64(req.MaxMessages), b.room(session, t))
+	want := min(uint64(req.MaxMessages), t.credit.messages)
 	if !d.mayReserve(h, req, want, b, t) {
 		return nil
 	}

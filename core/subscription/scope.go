@@ -62,9 +62,6 @@ func (c *competing) yieldsToSuspect(req *call.Grant, b *backlog, mb memberBacklo
 	return false
 }
 
-// minWaitLimit keeps a consumer from polling faster than its acks can take effect.
-const minWaitLimit = 5 * time.Millisecond
-
 // waitLimit returns call.Granted.WaitLimit. franz-go sends its acks only after its current fetch, and librdkafka asks
 // one node at a time. The limit grows with the time since the member's last delivery, so polls get rarer.
 func (d *sharedDelivery) waitLimit(req *call.Grant, session uint64, b *backlog, t *terms, now model.Mono,

@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"maps"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -19,10 +18,6 @@ import (
 //
 // The wait ends when a pull finds no holder awaited. A new leader resumes it for the members that report, but it does
 // not know which messages were buffered.
-
-// maxBufferedSilence bounds the wait for buffering consumers if the ack deadline is long. Nothing else shows that one
-// of them has gone.
-const maxBufferedSilence = time.Minute
 
 // seekWait is the leader's memory of that wait. The zero value is none.
 type seekWait struct {
@@ -92,7 +87,7 @@ func (d *sharedDelivery) seekDeadline(s *session, t *terms) model.Mono {
 
 // renewBuffered gives the buffering consumers time for their next message.
 func (w *seekWait) renewBuffered(now model.Mono, t *terms) {
-	deadline := now.Add(min(t.ack, maxBufferedSilence))
+	deadline := now.Add(min(t.ack, streamDeadline))
 	w.holders[bufferingConsumers] = seekHolder{deadline: deadline, isSettled: len(w.buffered) == 0}
 }
 

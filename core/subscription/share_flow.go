@@ -21,8 +21,9 @@ func (mb memberBacklog) held() shareHeld {
 	return shareHeld{Messages: mb.leased, Since: mb.since, LatestDelivery: mb.latestDelivery}
 }
 
-// holdsBackGrant reports whether a share consumer's pull must wait before it reads, and then sets its wait limit.
-func (d *sharedDelivery) holdsBackGrant(now model.Mono, req *call.Grant, resp *call.Granted, b *backlog, t *terms,
+// yieldsToOwnPull reports whether a share consumer's pull must let another of its pulls read first, and then sets its
+// wait limit.
+func (d *sharedDelivery) yieldsToOwnPull(now model.Mono, req *call.Grant, resp *call.Granted, b *backlog, t *terms,
 ) bool {
 	if !isSharePull(req.Consumer, req.Scope) {
 		return false
@@ -35,7 +36,7 @@ func (d *sharedDelivery) holdsBackGrant(now model.Mono, req *call.Grant, resp *c
 		}
 	}
 	race.HasMessages = race.Reserved > 0 && d.supply(b, t).known > 0
-	verdict := c.flow.Ask(now, req, b.member(session).held(), race)
+	verdict := c.flow.Race(now, req.Scope, race)
 	if !verdict.Waits {
 		return false
 	}

@@ -30,21 +30,12 @@ import (
 // The coordinator's leader keeps one Member for each session. Nothing is replicated, and no guarantee about
 // messages depends on it. The caller must:
 //
-//  1. Call Ask for every grant, Admit before it proposes a lease, and Delivered when that is applied.
+//  1. Call Asked, IsBusy and Race for every grant, Admit before it proposes a lease, and Delivered after that.
 //  2. Keep a delivery to maxPartitions and to a share of the keys, unless the member has credit for it.
 //  3. Report renewals with Renewed.
 
-const (
-	// quickTime is the age up to which settled messages earn credit. The credit halves in the same time.
-	quickTime = time.Second
-	// signLifetime is how long a member stays busy after the last sign that it has its messages. It outlasts the
-	// fetches that were waiting at the delivery. A client that does not prefetch sends no others until it has finished.
-	signLifetime = 1500 * time.Millisecond
-	// headStart is how long a member's other pulls wait for one that has lost a race.
-	headStart = 20 * time.Millisecond
-	// maxLosers bounds the scopes that wait for a head start. A member has one scope for each node.
-	maxLosers = 16
-)
+// maxLosers bounds the scopes that wait for a head start. A member has one scope for each node.
+const maxLosers = 16
 
 // shareHeld describes a member's leases.
 type shareHeld struct {
@@ -87,8 +78,8 @@ type shareRace struct {
 	HasMessages bool   // some are known to wait in the pull's scope
 }
 
-// Ask reports whether a pull must wait before it reads.
-func (m *shareMember) Ask(now model.Mono, req *call.Grant, held shareHeld, race shareRace) shareVerdict {
+// Asked takes a pull.
+func (m *shareMember) Asked(now model.Mono, req *call.Grant) {
 	if m.firstScope == nil {
 		m.firstScope = req.Scope
 	}
@@ -97,17 +88,26 @@ func (m *shareMember) Ask(now model.Mono, req *call.Grant, held shareHeld, race 
 		m.prefetches = true
 		m.busyUntil = max(m.busyUntil, now.Add(signLifetime))
 	}
-	m.observe(now, held)
-	if m.isBusy(now, 0) {
-		return shareVerdict{Waits: true}
+}
+
+// IsBusy reports whether the member must settle its messages before it gets more. Other consumers never must.
+func (m *shareMember) IsBusy(now model.Mono, held shareHeld) bool {
+	if m.firstScope == nil {
+		return false
 	}
+	m.observe(now, held)
+	return m.isBusy(now, 0)
+}
+
+// Race reports whether a pull of a member that is not busy must wait for its other pulls before it reads.
+func (m *shareMember) Race(now model.Mono, scope *call.Scope, race shareRace) shareVerdict {
 	if m.isBusy(now, race.Reserved) { // its read would be wasted
 		if race.HasMessages {
-			m.addLoser(req.Scope)
+			m.addLoser(scope)
 		}
 		return shareVerdict{Waits: true}
 	}
-	return m.takeTurn(now, req.Scope)
+	return m.takeTurn(now, scope)
 }
 
 // takeTurn lets the oldest loser go first. Otherwise the node that is nearest to the coordinator would always win.

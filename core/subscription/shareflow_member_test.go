@@ -166,3 +166,12 @@ func TestADeliveryHasAShareOfThePartitions(t *testing.T) {
 		t.Errorf("a later delivery may have %d of 8 partitions for 3 members", got)
 	}
 }
+
+// Ask makes the calls of a grant.
+func (m *shareMember) Ask(now model.Mono, req *call.Grant, held shareHeld, race shareRace) shareVerdict {
+	m.Asked(now, req)
+	if m.IsBusy(now, held) {
+		return shareVerdict{Waits: true}
+	}
+	return m.Race(now, req.Scope, race)
+}

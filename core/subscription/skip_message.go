@@ -1,8 +1,6 @@
 package subscription
 
 import (
-	"fmt"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -69,21 +67,12 @@ func (p notedPartition) lastError(o model.Offset) string {
 }
 
 func (m *Machine) skipMessageApplied(h group.Host, p *proposal, c *state.SkipMessageCommand, out state.Outcome) {
-	if c.Cause != state.CauseBreaker {
-		w := p.waits[0]
-		if out.Err == nil {
-			m.lead.subscription(c.ID).skips.add(h.Now(), w.held, w.revoked)
-		}
-		m.finish(h, w, skipResponse(c, out), out.Err)
-		m.advance(h, c.ID)
-		return
-	}
+	w := p.waits[0]
 	if out.Err == nil {
-		m.lead.subscription(c.ID).gate.Forced(h.Now())
-		h.Note(fmt.Sprintf("subscription %s: the circuit breaker dead-letters offset %d of partition %d to try the next "+
-			"message", m.state.Subscription(c.ID).Ref(), c.At.Offset, c.At.Partition))
+		m.lead.subscription(c.ID).skips.add(h.Now(), w.held, w.revoked)
 	}
-	m.structuralApplied(h, c.ID)
+	m.finish(h, w, skipResponse(c, out), out.Err)
+	m.advance(h, c.ID)
 }
 
 func skipResponse(v *state.SkipMessageCommand, out state.Outcome) call.Response {

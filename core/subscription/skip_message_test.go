@@ -51,7 +51,7 @@ func TestRangeDiscardLeavesADeadLetterThatIsUnderWay(t *testing.T) {
 	c.serve()
 	c.wantSkipped(rangeSkip(0, 3, true), 2)
 	c.down[deadGroup] = false
-	c.pass(buryRetry)
+	c.pass(refusedRetry)
 	c.serve()
 	c.wantLetters(1)
 }

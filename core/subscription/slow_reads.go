@@ -13,9 +13,6 @@ import (
 // A pull whose reads outlast its member's session returns no messages and no error, and the next one may
 // fare no better. The leader remembers that for the subscription's status.
 
-// slowReadShownFor is how long the status shows a slow read after another one could have ended.
-const slowReadShownFor = time.Minute
-
 // slowRead is a partition's latest read that came too late, unless a delivery has followed.
 type slowRead struct {
 	took   time.Duration

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/group"
@@ -18,24 +17,25 @@ import (
 // can wait for longer than any lease, on a slow link or while the library is full, and they are lost if the stream
 // ends. The code in receipt*.go says what each client has shown.
 
-// assumedDeadline stands for the ack deadline of a stream that has not pulled from this leader. Most of Google's
-// libraries use it.
-const assumedDeadline = time.Minute
-
 func newStreamClient(mb *state.Member) *receiptTracker {
 	return new(receiptResume(mb.ExtendsOnReceipt()))
 }
 
-// noteStream takes a member's delivery, before it is planned. It returns nil unless that is for a Pub/Sub stream.
-func (c *competing) noteStream(req *call.Deliver, mb *state.Member) *receiptTracker {
-	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, req.Buffered)
-	if consumer != call.ConsumerPubSubStream {
-		return nil
+// inheritStreams starts a leadership.
+func (d *sharedDelivery) inheritStreams() {
+	for i := range d.st.Members() {
+		if mb := &d.st.Members()[i]; mb.Consumer() == call.ConsumerPubSubStream {
+			d.workers[mb.Joined()] = &competing{client: newStreamClient(mb)}
+		}
 	}
-	if c.client == nil {
+}
+
+// noteStream takes a member's delivery, before it is planned.
+func (c *competing) noteStream(req *call.Deliver, mb *state.Member) {
+	consumer := call.DecodeConsumer(req.Consumer, req.Detached != nil, req.PullSequence, req.Buffered)
+	if consumer == call.ConsumerPubSubStream && c.client == nil {
 		c.client = newStreamClient(mb)
 	}
-	return c.client
 }
 
 // noteSequence takes the sequence number of a member's pull, before it is granted. Each stream starts at its own
@@ -48,7 +48,7 @@ func (d *sharedDelivery) noteSequence(h group.Host, c *competing, req *call.Gran
 	}
 	c.client.Reconnected()
 	d.summaries = backlogSummaries{}
-	t.member = d.m.memberTerms(h, d.st, req.Member, req.MaxInFlight).member
+	*t = d.memberTerms(h, d.st.Member(req.Member), limitsOfGrant(req))
 }
 
 // isUnreceived reports whether a lease was sent on an earlier stream of a client that has not read it.
@@ -90,9 +90,17 @@ func (d *sharedDelivery) hasShortLeases(client *receiptTracker) bool {
 	return !isExactlyOnce
 }
 
+// acked implements delivery.
+func (d *sharedDelivery) acked(now model.Mono, at state.Place) {
+	d.noteSettled(now, d.st.Partition(at.Partition).Leases().Find(at.Offset))
+}
+
+// acked implements delivery.
+func (*orderedDelivery) acked(model.Mono, state.Place) {}
+
 // noteSettled takes an ack or a nack of a lease.
-func (c *competing) noteSettled(now model.Mono, held lease.Lease) {
-	if c.client != nil {
+func (d *sharedDelivery) noteSettled(now model.Mono, held lease.Lease) {
+	if c := d.workers[held.Session]; c != nil && c.client != nil {
 		c.client.Settled(now, held.Delivery)
 	}
 }
@@ -103,7 +111,6 @@ func (d *sharedDelivery) noteExtended(h group.Host, session, delivery uint64) (h
 	if c == nil || c.client == nil {
 		return false
 	}
-	c.outcomes.read(delivery)
 	wasClosed := c.client.Room(h.Now()) == 0
 	wasShort := d.hasShortLeases(c.client)
 	c.client.Extended(h.Now(), delivery)
@@ -172,10 +179,10 @@ func (*orderedDelivery) renewUnread(group.Host, *call.ExtendUnreadLeases) []uint
 // renewUnread implements delivery.
 func (d *sharedDelivery) renewUnread(h group.Host, req *call.ExtendUnreadLeases) []uint64 {
 	renewal := lease.Renewal{Deliveries: setOf(req.Deliveries), Deadline: h.Now().Add(req.Extension),
-		MaxAge: assumedDeadline, LastRead: math.MaxUint64}
+		MaxAge: streamDeadline, LastRead: math.MaxUint64}
 	if mb := d.st.Member(req.Member); mb != nil {
 		c := d.worker(req.Member)
-		renewal.MaxAge = cmp.Or(c.pullLease, assumedDeadline)
+		renewal.MaxAge = cmp.Or(c.pullLease, streamDeadline)
 		var lastRead uint64
 		if c.client != nil {
 			lastRead = c.client.LastRead()

@@ -8,9 +8,6 @@ import (
 // A partition's window bounds the messages that it tracks: those with a lease or a failure, and with key order all that
 // a pull has seen. A lease entry states the window, so the leader can change these rules.
 
-// trippingWindow applies while failures mount. It leaves room for probes, which a full window would stop for good.
-const trippingWindow = state.MaxFailed * 3 / 4
-
 // countTracked counts the messages in a partition's window.
 func countTracked(p *state.Partition, keyed bool) int {
 	if keyed { // the table has the failed ones too
@@ -22,9 +19,9 @@ func countTracked(p *state.Partition, keyed bool) int {
 // window returns how many messages a partition may track for a pull.
 func (t *terms) window() int {
 	if t.scope == nil || t.scope.Window == 0 {
-		return t.maxWindow
+		return state.MaxFailed
 	}
-	return min(t.maxWindow, int(t.scope.Window))
+	return min(state.MaxFailed, int(t.scope.Window))
 }
 
 // windowRoom returns the number of further messages that a partition may track for a pull.
@@ -34,7 +31,7 @@ func (t *terms) windowRoom(p *state.Partition) uint64 {
 
 // maxWindowRoom is windowRoom for a pull without a scope.
 func (t *terms) maxWindowRoom(p *state.Partition) uint64 {
-	return uint64(max(0, t.maxWindow-countTracked(p, t.keyed)))
+	return uint64(max(0, state.MaxFailed-countTracked(p, t.keyed)))
 }
 
 // keepWithinWindow enforces the window of a pull with key order, in place of Apply. That counts a failed message twice,

@@ -227,12 +227,12 @@ func failing(c *testCase) {
 }
 
 func openBreaker(c *testCase) {
-	c.cli("update", "--circuit-breaker")
+	c.cli("update", c.createDeadLetterTopic(c.t, c.topic.name+".dead"))
 	want := finding{cause: "failing", alarm: true, alert: alertFailing, after: time.Second, namesMember: true,
 		lastError: c.reported(errOutage), summary: "circuit breaker is open"}
 	onset := c.startOutage()
 	c.expect(onset, want)
-	c.watch(onset.Add(controlTime)) // the wait for probes must not count against the consumer
+	c.watch(onset.Add(controlTime)) // the wait for retries must not count against the consumer
 	c.finish()
 }
 
@@ -284,7 +284,7 @@ func paused(c *testCase) {
 // deadLetter has a poison message that the closed breaker lets go to the dead letters.
 func deadLetter(c *testCase) {
 	name := c.topic.name + ".dead"
-	c.cli("update", c.createDeadLetterTopic(c.t, name)+" --circuit-breaker")
+	c.cli("update", c.createDeadLetterTopic(c.t, name))
 	c.start(poisoned)
 	// The rule looks for an increase between its steps, which are 15 seconds apart.
 	for range 4 {

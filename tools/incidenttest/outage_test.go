@@ -130,7 +130,6 @@ func (o *outage) awaitLeaders(ctx context.Context, down *harness.Node) (leaders 
 // calls records what a handler has seen.
 type calls struct {
 	mu        sync.Mutex
-	failures  []time.Time
 	successes []int // without repetitions
 	handledAt map[int]time.Time
 }
@@ -139,7 +138,6 @@ func (c *calls) record(number int, isDown *atomic.Bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if isDown.Load() {
-		c.failures = append(c.failures, time.Now())
 		return errOutage
 	}
 	if _, isRepeated := c.handledAt[number]; !isRepeated {
@@ -153,7 +151,7 @@ func (c *calls) record(number int, isDown *atomic.Bool) error {
 func (o *outage) consume(s *subscription, m mode, isReady func()) {
 	t := s.t
 	deadLetterTopic := strings.ReplaceAll(s.ref, "/", ".") + ".dead"
-	s.cli("update", o.createDeadLetterTopic(t, deadLetterTopic)+" --circuit-breaker")
+	s.cli("update", o.createDeadLetterTopic(t, deadLetterTopic))
 	seen := &calls{handledAt: map[int]time.Time{}}
 	stop := s.consume(func(_ context.Context, number int) error { return seen.record(number, &o.isDown) })
 	o.subscriptions.Add(1)
@@ -190,46 +188,8 @@ func (o *outage) consume(s *subscription, m mode, isReady func()) {
 	if len(dead) > maxDeadLetters {
 		t.Errorf("%d dead letters, want at most %d", len(dead), maxDeadLetters)
 	}
-	checkProbes(t, seen.failures, openedAt)
 	checkOrder(t, seen.successes, m)
 	o.checkHandled(t, seen.handledAt, dead)
-}
-
-// probesOf leaves out the messages that the consumer had received before the breaker opened. They fail in quick
-// succession, and Python's client can hold a thousand.
-func probesOf(failures []time.Time, openedAt time.Time) []time.Time {
-	for i := 1; i < len(failures); i++ {
-		sinceOpening := failures[i].Sub(openedAt)
-		followsPause := failures[i].Sub(failures[i-1]) >= time.Second
-		if (sinceOpening > 3*time.Second && followsPause) || sinceOpening > slack {
-			return failures[i:]
-		}
-	}
-	return nil
-}
-
-func checkProbes(t *testing.T, failures []time.Time, openedAt time.Time) {
-	probes := probesOf(failures, openedAt)
-	if len(probes) < 2 {
-		t.Errorf("only %d probes", len(probes))
-		return
-	}
-	var gaps []time.Duration
-	for i := 1; i < len(probes); i++ {
-		gaps = append(gaps, probes[i].Sub(probes[i-1]).Round(10*time.Millisecond))
-	}
-	t.Logf("%d earlier failures, then %d probes, %v to %v apart", len(failures)-len(probes), len(probes), slices.Min(gaps),
-		slices.Max(gaps))
-	// A busy machine can delay probes until later ones, so every run may have those of a second too many.
-	const perSecond = 5
-	for i := range probes {
-		for j := i + 2; j < len(probes); j++ {
-			if span := probes[j].Sub(probes[i]); span < time.Duration(j-i-perSecond)*time.Second/perSecond {
-				t.Errorf("%d probes in %v, %v after the opening", j-i+1, span, probes[i].Sub(openedAt))
-				return
-			}
-		}
-	}
 }
 
 func checkOrder(t *testing.T, successes []int, m mode) {

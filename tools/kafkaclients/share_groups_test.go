@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tapedeck/tapedeck/internal/testkit/kafkatest"
 	"github.com/tapedeck/tapedeck/internal/testkit/realkafka"
 )
 
@@ -102,6 +103,7 @@ func TestIntegrationEcosystemSpringShareListener(t *testing.T) {
 	c := startEither(t)
 	c.createTopic("jobs", 1)
 	c.createTopic("calls", 1)
+	must(kafkatest.ConfigureGroup("workers", "share.delivery.count.limit", "5").RequestWith(c.context(), c.franz()))
 	c.produceValues("jobs", "first", "invalid", "poison", "flaky", "last")
 	app := c.startJVM(c.compileJava("testdata/spring"), "-Dbrokers="+c.bootstrap(), "Jobs")
 	c.awaitShareLag("workers", "jobs", 0)

@@ -57,18 +57,18 @@ func newTestCase(t *testing.T, s *site, v variant, noteCreated func()) *testCase
 
 // setup lists what differs from the defaults.
 type setup struct {
-	partitions                 uint32 // 0: four
-	hasDeadLetters, hasBreaker bool
+	partitions                   uint32 // 0: four
+	hasDeadLetters, lacksBreaker bool
 }
 
 func (c *testCase) create(s setup) {
 	c.partitions = max(s.partitions, 4)
 	c.createTopic(c.topic, c.partitions)
 	request := &tapedeckv1.CreateSubscriptionRequest{
-		Topic:          c.topic,
-		Name:           "work",
-		KeyOrdered:     c.mode == keyOrdered,
-		CircuitBreaker: s.hasBreaker,
+		Topic:                 c.topic,
+		Name:                  "work",
+		KeyOrdered:            c.mode == keyOrdered,
+		DisableCircuitBreaker: s.lacksBreaker,
 	}
 	if c.mode != ordered {
 		request.Mode = tapedeckv1.Mode_MODE_SHARED

@@ -19,9 +19,12 @@ type burst struct {
 
 // badMessages checks that the circuit breaker does not hold good messages back behind bad ones.
 func badMessages(bursts ...burst) func(*testCase) {
-	const limit = 30 * time.Second
 	return func(c *testCase) {
-		c.create(setup{partitions: 8, hasDeadLetters: true, hasBreaker: true})
+		limit := 15 * time.Second
+		if c.mode == shared {
+			limit = 5 * time.Second
+		}
+		c.create(setup{partitions: 8, hasDeadLetters: true})
 		goodKeys, badKeys := c.separateKeys(100, max(100, bursts[0].count/5))
 		keys := map[string][]string{good: goodKeys, bad: badKeys}
 		c.start(worker{})

@@ -13,6 +13,8 @@ var (
 	// competing are the variants in which any member may take a message.
 	competing = []variant{{golang, shared}, {golang, keyOrdered}, {typescript, shared}, {typescript, keyOrdered}}
 	clients   = append([]variant{{golang, ordered}, {typescript, ordered}}, competing...)
+	inOrder   = clients[:2]
+	pushed    = withPush[:2]
 	withPush  = append([]variant{{push, shared}, {push, keyOrdered}}, clients...)
 )
 
@@ -39,6 +41,8 @@ var (
 var stalls = []scenario{
 	{"bad-300", withPush, light, badMessages(badBurst, goodBurst)},
 	{"bad-twice", withPush, light, badMessages(badBurst, goodBurst, badBurst)},
+	{"few-bad", withPush, light, fewBadMessages(setup{partitions: 6})},
+	{"broken", clients, light, brokenWorker},
 	{"pause", clients, light, pauseBacklog(0)},
 	{"pause-prefetched", clients, light, pauseBacklog(200)},
 	{"batch", clients, light, badMessageInBatch},
@@ -49,12 +53,17 @@ var long = []scenario{
 	{"45s-slow", competing, idle, backlog{job: longJob, messages: 20, keys: 15, hasSlowWorker: true}.play},
 	{"45s-together", competing, idle, backlog{job: longJob, messages: 30, keys: 15}.play},
 	{"45s-staggered", competing, idle, backlog{job: longJob, messages: 30, keys: 15, startEvery: 5 * time.Second}.play},
-	{"outage", withPush, idle, outage},
+	{"outage-5m", withPush, idle, outage(5*time.Minute, worker{})},
+	{"outage-10s", withPush, idle, outage(10*time.Second, worker{})},
+	{"outage-exits", clients, light, outage(10*time.Second, worker{exits: true})},
+	{"limited", pushed, idle, limitedMessage},
 }
 
 // The backlogs of the busy scenarios have an ideal time of 20 seconds.
 var busy = []scenario{
 	{"bad-5000", withPush, moderate, badMessages(burst{bad, 5000, 6 * time.Second}, goodBurst)},
+	{"few-bad-16", inOrder, light, fewBadMessages(setup{partitions: 16})},
+	{"few-bad-16-off", inOrder, light, fewBadMessages(setup{partitions: 16, lacksBreaker: true})},
 	{"1s-together", competing, moderate, backlog{job: second, messages: 200, keys: 100}.play},
 	{"1s-staggered", competing, moderate, backlog{job: second, messages: 155, keys: 100, startEvery: second}.play},
 	{"1s-slow", competing, moderate, backlog{job: second, messages: 182, keys: 100, hasSlowWorker: true}.play},

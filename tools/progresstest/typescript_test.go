@@ -20,6 +20,7 @@ type command struct {
 	Verb              string
 	Worker, BatchSize int
 	JobMs             int64
+	IsBroken, Exits   bool
 }
 
 // report is a line of its output: the start of a call, the same call with its end, or a subscriber's error.

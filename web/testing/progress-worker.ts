@@ -10,6 +10,8 @@ interface Command {
   Worker: number;
   BatchSize: number;
   JobMs: number;
+  IsBroken: boolean;
+  Exits: boolean;
 }
 
 const [subscription = "", ...addresses] = process.argv.slice(2);
@@ -21,12 +23,12 @@ function report(line: object): void {
 }
 
 /** The application's handler. */
-async function handle({ Worker: worker, JobMs: jobMs }: Command, batch: Delivery[]): Promise<void> {
+async function handle({ Worker: worker, JobMs: jobMs, IsBroken: isBroken }: Command, batch: Delivery[]): Promise<void> {
   const startMs = Date.now();
   report({ startMs });
   const payloads = batch.map((message) => message.text());
   const has = (kind: string): boolean => payloads.some((payload) => payload.startsWith(kind));
-  const failed = isDown || has("bad");
+  const failed = isDown || isBroken || has("bad");
   if (!failed && has("good") && jobMs > 0) await delay(jobMs);
   report({ worker, payloads, startMs, endMs: Date.now(), failed });
   if (failed) throw new Error("the job has failed");
@@ -35,9 +37,15 @@ async function handle({ Worker: worker, JobMs: jobMs }: Command, batch: Delivery
 async function work(command: Command): Promise<void> {
   const { BatchSize: batchSize } = command;
   // Without onError, each failed job would be printed.
-  const subscriber = new Client({ servers }).subscribe(subscription, { onError: () => {} });
+  const onError = (): void => {
+    if (command.Exits) void subscriber.close();
+  };
+  const subscriber = new Client({ servers }).subscribe(subscription, { onError });
   if (batchSize > 0) await subscriber.runBatch((batch) => handle(command, batch), { batchSize });
   else await subscriber.run((message) => handle(command, [message]));
+  if (!command.Exits) return;
+  await delay(100);
+  await work(command);
 }
 
 report({});

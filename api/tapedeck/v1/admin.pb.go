@@ -1852,9 +1852,12 @@ type CreateSubscriptionRequest struct {
 	ExpireWhenUnusedIn *durationpb.Duration `protobuf:"bytes,17,opt,name=expire_when_unused_in,json=expireWhenUnusedIn,proto3" json:"expire_when_unused_in,omitempty"`
 	// If set, the broker posts the messages to a URL.
 	Push *PushConfig `protobuf:"bytes,18,opt,name=push,proto3" json:"push,omitempty"`
-	// When different messages fail and none succeeds, deliver only occasional probes and use no attempts
-	// until one succeeds.
+	// The circuit breaker keeps an outage or a broken consumer from making more than ten dead letters.
+	// From cluster version 8 on, max_delivery_attempts turns it on, so this is needed only before.
+	// False is the same as unset; see disable_circuit_breaker.
 	CircuitBreaker bool `protobuf:"varint,20,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
+	// Every failure uses an attempt, also in an outage.
+	DisableCircuitBreaker bool `protobuf:"varint,25,opt,name=disable_circuit_breaker,json=disableCircuitBreaker,proto3" json:"disable_circuit_breaker,omitempty"`
 	// The time without progress after which the diagnosis is an alarm: 1 s to 7 days (default 5 min).
 	StuckAfter *durationpb.Duration `protobuf:"bytes,21,opt,name=stuck_after,json=stuckAfter,proto3" json:"stuck_after,omitempty"`
 	// The name under which Pub/Sub clients find the subscription: projects/PROJECT/subscriptions/ID. It
@@ -2054,6 +2057,13 @@ func (x *CreateSubscriptionRequest) GetPush() *PushConfig {
 func (x *CreateSubscriptionRequest) GetCircuitBreaker() bool {
 	if x != nil {
 		return x.CircuitBreaker
+	}
+	return false
+}
+
+func (x *CreateSubscriptionRequest) GetDisableCircuitBreaker() bool {
+	if x != nil {
+		return x.DisableCircuitBreaker
 	}
 	return false
 }
@@ -5664,7 +5674,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"6\n" +
 	"\x13DeleteTopicResponse\x12\x1f\n" +
 	"\vmap_version\x18\x01 \x01(\x04R\n" +
-	"mapVersion\"\xd4\t\n" +
+	"mapVersion\"\x8c\n" +
+	"\n" +
 	"\x19CreateSubscriptionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5690,7 +5701,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06filter\x18\x10 \x01(\tR\x06filter\x12L\n" +
 	"\x15expire_when_unused_in\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12expireWhenUnusedIn\x12+\n" +
 	"\x04push\x18\x12 \x01(\v2\x17.tapedeck.v1.PushConfigR\x04push\x12'\n" +
-	"\x0fcircuit_breaker\x18\x14 \x01(\bR\x0ecircuitBreaker\x12:\n" +
+	"\x0fcircuit_breaker\x18\x14 \x01(\bR\x0ecircuitBreaker\x126\n" +
+	"\x17disable_circuit_breaker\x18\x19 \x01(\bR\x15disableCircuitBreaker\x12:\n" +
 	"\vstuck_after\x18\x15 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"stuckAfter\x12\x1f\n" +
 	"\vpubsub_name\x18\x16 \x01(\tR\n" +

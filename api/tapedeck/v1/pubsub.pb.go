@@ -2060,9 +2060,9 @@ type NackRequest struct {
 	// Dead-letters the messages at once, whatever attempts they have left. Fails with
 	// FAILED_PRECONDITION without a dead-letter topic.
 	Reject bool `protobuf:"varint,8,opt,name=reject,proto3" json:"reject,omitempty"`
-	// In shared mode, says that no handler has seen the messages. They are redelivered at once and use
-	// no attempt. Set it only if the member's assignment has accepts_unstarted, because it has no effect
-	// in ordered mode.
+	// In shared mode, says that no handler has seen the messages. They use no attempt, and unless error
+	// is set they are redelivered at once. Set it only if the member's assignment has accepts_unstarted,
+	// because it has no effect in ordered mode.
 	Unstarted     bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

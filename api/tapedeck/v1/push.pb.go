@@ -92,7 +92,7 @@ const (
 	PushState_PUSH_STATE_ACTIVE      PushState = 1
 	// Delivery continues, but the latest request failed.
 	PushState_PUSH_STATE_FAILING PushState = 2
-	// The endpoint is down, and gets one request at a time until it responds.
+	// The endpoint takes no connections or has asked for a pause, or the circuit breaker is open.
 	PushState_PUSH_STATE_PAUSED PushState = 3
 	// Nothing is posted; see the reason.
 	PushState_PUSH_STATE_BLOCKED PushState = 4

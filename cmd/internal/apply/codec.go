@@ -50,6 +50,24 @@ var boolean = codec[bool]{
 	},
 }
 
+// toggle is a boolean that differs from an omitted one.
+var toggle = codec[model.Toggle]{
+	syntax: boolean.syntax,
+	format: func(t model.Toggle) string {
+		if t == 0 {
+			return ""
+		}
+		return boolean.format(t == model.On)
+	},
+	parse: func(text string) (model.Toggle, error) {
+		isOn, err := boolean.parse(text)
+		if isOn {
+			return model.On, err
+		}
+		return model.Off, err
+	},
+}
+
 // choice is a value with a name. It ignores case, spaces, and the order of parts that commas separate.
 func choice[V comparable](values map[string]V) codec[V] {
 	names := slices.Sorted(maps.Keys(values))

@@ -167,11 +167,9 @@ func earlierExpiry(have, want *subscription) []effect {
 }
 
 func switchedBreaker(have, want *subscription) []effect {
-	switch {
-	case want.breaker == have.breaker || want.MaxAttempts == 0:
+	isTurnedOff := want.CircuitBreaker == model.Off && have.CircuitBreaker != model.Off
+	if !isTurnedOff || want.MaxAttempts == 0 {
 		return nil
-	case want.breaker:
-		return explain("can dead-letter a failing message before its last attempt, to try the next one")
 	}
 	return explain("lets an outage use up attempts, so healthy messages can become dead letters")
 }

@@ -47,7 +47,7 @@ func TestEffectsOfASubscription(t *testing.T) {
 		{letters, letters + ", ack-deadline: 1m", ""},
 		{letters, "", ""},
 		{letters, "max-attempts: 9, dead-letter-topic: other", "\n  * shows failed messages to the consumers of other"},
-		{letters + ", circuit-breaker: true", letters,
+		{letters, letters + ", circuit-breaker: false",
 			"\n  * lets an outage use up attempts, so healthy messages can become dead letters"},
 		{push + ", push-secret-file: secret", push,
 			"\n  * stops signing, so the endpoint must accept requests from anyone or refuse all"},

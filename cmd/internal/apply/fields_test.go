@@ -22,6 +22,7 @@ var notFields = map[string]string{
 	"policy":       "cleanup",
 	"push":         "its parts are fields",
 
+	"disable_circuit_breaker":    "a value of circuit-breaker",
 	"push.signed":                "follows from push-secret-file",
 	"push.signing_secret_digest": "follows from push-secret-file",
 

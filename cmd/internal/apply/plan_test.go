@@ -20,6 +20,7 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/meta"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/node/live"
 	"github.com/tapedeck/tapedeck/node/livetest"
 )
@@ -385,7 +386,7 @@ rules:
 	for _, u := range []user{admin.as("manager"), admin.as("consumer")} {
 		for _, c := range [][2]string{
 			{"", deadLetters}, {deadLetters, ""}, {deadLetters, deadLetters + filter},
-			{deadLetters, deadLetters + ", limit: 1"}, {deadLetters, deadLetters + ", circuit-breaker: true"},
+			{deadLetters, deadLetters + ", limit: 1"}, {deadLetters, deadLetters + ", circuit-breaker: false"},
 			{"", push}, {push, ""}, {push, push + filter}, {push, push + ", limit: 1"}, {push, push + ", push-format: raw"},
 		} {
 			admin.apply("subscriptions: [{name: t/s, mode: shared, " + c[0] + "}]")
@@ -394,6 +395,35 @@ rules:
 			if _, err := plan.Changes[0].run(t.Context(), u.Client); (err == nil) != (plan.Check() == nil) {
 				t.Errorf("from {%s} to {%s}: the plan says %v, the broker %v", c[0], c[1], plan.Check(), err)
 			}
+		}
+	}
+}
+
+func TestALimitComesWithABreakerThatKeepsItsSetting(t *testing.T) {
+	t.Parallel()
+	admin := startCluster(t)
+	admin.apply("topics: [{name: t, replicas: 1}, {name: dead, replicas: 1}]")
+	const limit = "max-attempts: 3, dead-letter-topic: dead"
+	for _, step := range []struct {
+		name, settings string
+		isOn           bool
+	}{
+		{"a", limit, true},
+		{"a", limit + ", circuit-breaker: false", false},
+		{"a", limit, false},
+		{"a", "", false},
+		{"a", limit, true},
+		{"b", limit + ", circuit-breaker: false", false},
+		{"c", "circuit-breaker: false", false},
+		{"c", limit + ", circuit-breaker: false", false},
+	} {
+		file := "subscriptions: [{name: t/" + step.name + ", " + step.settings + "}]"
+		admin.apply(file)
+		admin.wantNoChanges(admin.plan(file))
+		state, err := readState(t.Context(), admin.Client)
+		must(t, err)
+		if got := state.subscriptions["t/"+step.name].CircuitBreaker; (got == model.On) != step.isOn {
+			t.Errorf("after %s, the breaker is %v", file, got)
 		}
 	}
 }

@@ -83,10 +83,11 @@ func (d *drawing) subscription(topic, name string, deadLetterTopics []string) {
 		MaxInFlightPerMember: oneOf(d.Rand, 0, d.Uint32N(1e6)), MaxInFlight: oneOf(d.Rand, 0, d.Uint32N(1e6)),
 		ExpireWhenUnusedIn: d.duration(time.Hour, math.MaxInt64-1), StuckAfter: d.duration(time.Second, 7*24*time.Hour),
 		MaxBacklogWait: d.duration(time.Second, 365*24*time.Hour),
-		CircuitBreaker: d.IntN(2) == 0,
 		Filter: oneOf(d.Rand, "", "", "true", "!has(attributes.a)", "! has(attributes.a)", `attributes.a == "x: #y"`,
 			"has(attributes.a)\n  && has(attributes.b)\n"),
 	}
+	req.CircuitBreaker = d.IntN(3) == 0
+	req.DisableCircuitBreaker = !req.CircuitBreaker && d.IntN(2) == 0
 	backoff := oneOf(d.Rand, 10*time.Millisecond, time.Second, 10*time.Minute)
 	req.MinBackoff, req.MaxBackoff = d.duration(time.Millisecond, backoff), d.duration(backoff, time.Hour)
 	at := timestamppb.New(time.Unix(d.fixed.Int64N(2e9)-1e8, oneOf(d.fixed, 0, d.fixed.Int64N(1e9))))

@@ -22,7 +22,6 @@ type subscription struct {
 	ref       string      // TOPIC/NAME
 	from      model.Start // never StartEventTime; see eventTime
 	eventTime bool
-	breaker   bool
 	// Push has the default format and concurrency even without a URL. Its secret is known only from a file.
 	model.SubscriptionSettings
 	signed              bool
@@ -105,8 +104,8 @@ var subscriptions = kind[subscription]{
 			help:    "Delete the subscription if unused for this long (default: 0, never).",
 			value:   bind(durationOrZero, func(s *subscription) *time.Duration { return &s.ExpireWhenUnusedIn }),
 			effects: earlierExpiry},
-		{name: "circuit-breaker", help: "While all messages fail, deliver only probes and use no attempts.",
-			value:   bind(boolean, func(s *subscription) *bool { return &s.breaker }),
+		{name: "circuit-breaker", help: "Allow only ten dead letters per outage (default: on with max-attempts).",
+			value:   bind(toggle, func(s *subscription) *model.Toggle { return &s.CircuitBreaker }),
 			effects: switchedBreaker},
 		{name: "stuck-after", help: "Time without progress that is an alarm (default: 5m).",
 			value:   bind(positiveDuration, func(s *subscription) *time.Duration { return &s.StuckAfter }),
@@ -211,7 +210,11 @@ func subscriptionFromAPI(in *tapedeckv1.Subscription) subscription {
 	s.MinBackoff = in.GetMinBackoff().AsDuration()
 	s.MaxBackoff = in.GetMaxBackoff().AsDuration()
 	s.ExpireWhenUnusedIn = in.GetExpireWhenUnusedIn().AsDuration()
-	s.breaker = in.GetCircuitBreaker()
+	if in.GetCircuitBreaker() {
+		s.CircuitBreaker = model.On
+	} else if s.MaxAttempts > 0 {
+		s.CircuitBreaker = model.Off // not the default, so a dump names it
+	}
 	s.StuckAfter = in.GetStuckAfter().AsDuration()
 	s.MaxBacklogWait = in.GetMaxBacklogWait().AsDuration()
 	s.PubSubName, s.DeclaredGroup = in.GetPubsubName(), in.GetDeclaredShareGroup()
@@ -254,9 +257,6 @@ func (s *subscription) request() call.Request {
 	if s.eventTime {
 		r.Start.Kind = model.StartEventTime
 	}
-	if s.breaker {
-		r.Settings.CircuitBreaker = model.On
-	}
 	if s.Push.URL == "" {
 		r.Settings.Push = model.Push{}
 		r.Settings.PushContentType = ""
@@ -293,11 +293,13 @@ func (s *subscription) create(ctx context.Context, cl *client.Client) ([]string,
 		MinBackoff:           changedDuration(0, s.MinBackoff),
 		MaxBackoff:           changedDuration(0, s.MaxBackoff),
 		ExpireWhenUnusedIn:   changedDuration(0, s.ExpireWhenUnusedIn),
-		CircuitBreaker:       s.breaker,
 		StuckAfter:           changedDuration(0, s.StuckAfter),
 		MaxBacklogWait:       changedDuration(0, s.MaxBacklogWait),
 		PubsubName:           s.PubSubName,
 		DeclaredShareGroup:   s.DeclaredGroup,
+
+		CircuitBreaker:        s.CircuitBreaker == model.On,
+		DisableCircuitBreaker: s.CircuitBreaker == model.Off,
 	}
 	at := timestamppb.New(time.Unix(0, int64(s.from.Time)))
 	switch {
@@ -338,7 +340,30 @@ func (s subscription) reachableFrom(have *subscription) subscription {
 		s.PubSubName = "" // it keeps the name that its client has chosen; see checkNames
 	}
 	s.ExactlyOnce = have.ExactlyOnce // only the Pub/Sub API changes it
+	s.CircuitBreaker = s.breakerAfter(have)
 	return s
+}
+
+// breakerAfter returns the setting of the circuit breaker after an update of have. The broker turns it on together with
+// a first attempt limit. A subscription that has a limit keeps its setting unless the file names another.
+func (s *subscription) breakerAfter(have *subscription) model.Toggle {
+	switch {
+	case s.MaxAttempts > 0:
+		return cmp.Or(s.CircuitBreaker, have.CircuitBreaker)
+	case s.CircuitBreaker == model.On:
+		return model.On
+	case have.CircuitBreaker == model.On:
+		return model.Off
+	}
+	return have.CircuitBreaker
+}
+
+// breakerUpdate returns nil if the setting stays.
+func (s *subscription) breakerUpdate(have *subscription) *bool {
+	if s.CircuitBreaker == have.CircuitBreaker {
+		return nil
+	}
+	return new(s.CircuitBreaker == model.On)
 }
 
 // updateRequest names only what changes, because some fields need more permissions than others.
@@ -355,7 +380,7 @@ func (s *subscription) updateRequest(have *subscription) *tapedeckv1.UpdateSubsc
 		MinBackoff:           changedDuration(have.MinBackoff, s.MinBackoff),
 		MaxBackoff:           changedDuration(have.MaxBackoff, s.MaxBackoff),
 		ExpireWhenUnusedIn:   changedDuration(have.ExpireWhenUnusedIn, s.ExpireWhenUnusedIn),
-		CircuitBreaker:       changed(have.breaker, s.breaker),
+		CircuitBreaker:       s.breakerUpdate(have),
 		StuckAfter:           changedDuration(have.StuckAfter, s.StuckAfter),
 		MaxBacklogWait:       changedDuration(have.MaxBacklogWait, s.MaxBacklogWait),
 		PubsubName:           changed(have.PubSubName, s.PubSubName),

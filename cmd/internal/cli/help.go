@@ -26,7 +26,7 @@ var helpTexts = map[string]string{
 	"disk_high_help":       "Free disk space at which publishing resumes (default: 1.5 times --disk-low).",
 	"push_allow_help":      "Where push subscriptions may post: CIDR ranges, host names, loopback or public.",
 	"disk_low_help":        "Free disk space below which publishes are rejected (default: 256MiB).",
-	"circuit_breaker_help": "While every message fails, deliver only probes and use no attempts (=false: off).",
+	"circuit_breaker_help": "Allow ten dead letters per outage (default: on with --max-attempts; =false: off).",
 	"dlq_redrive_at_help":  "Republish only these messages, even if they were republished before.",
 	"filter_help": "Deliver only messages whose attributes match, for example attributes.region == " +
 		"\"eu\" && !has(attributes.test) || attributes.name.startsWith(\"a\").",

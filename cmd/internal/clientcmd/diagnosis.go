@@ -174,10 +174,10 @@ func breakerText(s *tapedeckv1.GetSubscriptionResponse) string {
 	}
 	text := "on, " + strings.ToLower(strings.TrimPrefix(b.GetState().String(), "BREAKER_STATE_"))
 	if b.GetState() == tapedeckv1.BreakerState_BREAKER_STATE_OPEN {
-		text += fmt.Sprintf(" for %s, next probe in %s", ago(b.GetOpenFor()), ago(b.GetNextProbeIn()))
+		text += " for " + ago(b.GetOpenFor())
 	}
 	if s.GetDeadLetterTopic() != "" {
-		text += "; up to " + cli.Count(uint64(b.GetDeadLettersLeft()), "dead letter") + " before the next success"
+		text += "; up to " + cli.Count(uint64(b.GetDeadLettersLeft()), "unproven dead letter") + " before the next success"
 	}
 	return text
 }

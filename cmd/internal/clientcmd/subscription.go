@@ -85,6 +85,7 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	req.MaxInFlightPerMember, req.MaxInFlight = c.MemberLimit, c.Limit
 	req.Filter, req.ExpireWhenUnusedIn = c.Filter, optional(c.Expire)
 	req.CircuitBreaker = c.CircuitBreaker != nil && *c.CircuitBreaker
+	req.DisableCircuitBreaker = c.CircuitBreaker != nil && !*c.CircuitBreaker
 	req.StuckAfter = optional(c.StuckAfter)
 	req.MaxBacklogWait = optional(c.MaxBacklogWait)
 	req.PubsubName, req.DeclaredShareGroup = c.PubsubName, c.ShareGroup
@@ -95,24 +96,9 @@ func (c *subscriptionCreateCmd) run(ctx context.Context, cl *client.Client, p *p
 	if err != nil {
 		return err
 	}
-	if c.CircuitBreaker != nil && !*c.CircuitBreaker {
-		if err := checkBreakerIsOff(ctx, cl, c.Ref); err != nil {
-			return err
-		}
-	}
 	warn(p.std, resp.GetWarnings())
 	warnOfDeadLetterTopic(ctx, cl, p.std, c.DeadLetter)
 	return p.value(resp, "subscription %s begins at %s", c.Ref, begin)
-}
-
-// checkBreakerIsOff refuses an existing subscription with a breaker. To the API, a creation without one matches it.
-func checkBreakerIsOff(ctx context.Context, cl *client.Client, ref string) error {
-	settings, err := subscriptionSettings(ctx, cl, ref)
-	if slices.Contains(settings, setting{"circuit-breaker", onOrOff(true)}) {
-		return fmt.Errorf("subscription %s exists with a circuit breaker\n"+
-			"  turn it off with: tapedeck subscription update %[1]s --circuit-breaker=false", ref)
-	}
-	return err
 }
 
 func createRequest(std *cli.Stdio, ref, from string) (*tapedeckv1.CreateSubscriptionRequest, error) {

@@ -25,11 +25,6 @@ func (r *round) spare() uint64 {
 // reportsLogEnd reports whether the coordinator needs to know how far the log of a scan reaches.
 func (r *round) reportsLogEnd(s *scan) bool {
 	set := &r.sub.Settings
-	if !r.shared() {
-		// An open breaker dead-letters a message only if others wait behind it.
-		mayBeProbe := set.CircuitBreaker == model.On && s.rest.To != 0
-		return mayBeProbe
-	}
 	// It can give concurrent pulls separate ranges, unless keys or a filter decide which messages they need.
 	return r.competes() && !set.KeyOrdered && set.Filter == ""
 }

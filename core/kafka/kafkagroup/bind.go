@@ -85,8 +85,8 @@ func checkDeadLetterTopic(catalog call.Catalog, group string) *model.Error {
 	if t, exists := catalog.Topic(name); name == "" || (exists && !t.Detached) {
 		return nil
 	}
-	return model.Errorf(model.FailedPrecondition, "the dead-letter topic of group %q does not exist; "+
-		"create it, or change errors.deadletterqueue.topic.name", group)
+	return model.Errorf(model.FailedPrecondition, "the dead-letter topic %q of group %q does not exist; "+
+		"create it, or change errors.deadletterqueue.topic.name", name, group)
 }
 
 func replyWithExisting(h Host, fresh call.Catalog, c *call.BindShareGroup) {

@@ -53,7 +53,7 @@ func (c *Consumer) Bind(b *call.ShareBinding) {
 	c.subscription = b.Subscription.Ref()
 	c.lockDuration = cmp.Or(settings.AckDeadline, model.DefaultAckDeadline)
 	c.window = config.RecordLocks()
-	c.mayReject = settings.MaxAttempts > 0
+	c.mayReject = settings.MayReject()
 	c.allowsRenewal = config.AllowsRenewal()
 	c.keyOrdered = settings.KeyOrdered
 	c.waitsSince = 0

@@ -150,7 +150,7 @@ func (s *State) ack(
 		return part.ackAllOrNothing(item, limit)
 	}
 	ackAll := func(item AckItem) *model.Error {
-		sub.succeed(item)
+		sub.succeedV7(item)
 		if sub.keyed {
 			return part.ackInKeyOrder(item, apply)
 		}
@@ -312,9 +312,6 @@ func (s *Subscription) fail(at Place, limit int, why Reason, out *Outcome) bool 
 	if p.IsAcked(o) {
 		return true
 	}
-	if why.excused {
-		out.Excused++
-	}
 	if p.Failure(o) == nil {
 		if len(p.failed) >= limit {
 			return false
@@ -333,7 +330,8 @@ func (s *Subscription) fail(at Place, limit int, why Reason, out *Outcome) bool 
 	if !isGivenUp {
 		f.record(why)
 	}
-	out.Changes.addFailure(s.id, FailureChange{Place: at, EndsDelay: !why.excused, HasNewCause: !isGivenUp, At: why.at})
+	out.Changes.addFailure(s.id, FailureChange{Place: at, UsesAttempt: !why.excused, EndsDelay: !why.excused,
+		HasNewCause: !isGivenUp, At: why.at})
 	p.returned++
 	p.extension.To = min(p.extension.To, o)
 	p.exemptTo = min(p.exemptTo, o)

@@ -1,103 +1,91 @@
 package state
 
 import (
-	"fmt"
+	"cmp"
+	"slices"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
-	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// This file is the replicated part of the circuit breaker. Apply decides which failures use an attempt, because
-// several nacks can be in the log at once. The leader has the clocks, so it opens and closes the breaker.
+// This file is the replicated part of the circuit breaker: the subscription's count of unproven dead letters. The
+// leader states in each entry which failures are proven. Apply enforces the budget, because several nacks can be in
+// the log at once.
 
-// BreakerAction is what a BreakerCommand does.
-type BreakerAction uint8
-
-// The numbers are stored.
-const (
-	BreakerDisable BreakerAction = iota
-	BreakerEnable
-	BreakerOpen
-	BreakerClose
-)
-
-// BreakerCommand changes the state of a circuit breaker.
-type BreakerCommand struct {
-	ID     model.SubscriptionID
-	Action BreakerAction
-	Leased []Place // with BreakerClose in ordered mode, the end of each partition's leases
+// Breaker counts the unproven dead letters since the last success.
+type Breaker struct {
+	Unproven uint32
+	OpenedAt model.Wall // when they reached the budget, by the age clock
 }
 
-func (*BreakerCommand) Kind() Kind { return KindBreaker }
+func (b *Breaker) code(c *wire.Codec) {
+	wire.Uint(c, &b.Unproven)
+	wire.Int(c, &b.OpenedAt)
+}
+
+// Verdicts say which of an entry's failures use an attempt. The zero value counts them all.
+type Verdicts struct {
+	// Budget is the number of unproven dead letters from which only proven failures count; 0: there is no breaker.
+	Budget uint32
+	// Proven failures always use an attempt, and Excused ones never do. Both ascend by ComparePlaces.
+	Proven, Excused []Place
+}
+
+// ComparePlaces orders places by partition, and then by offset.
+func ComparePlaces(a, b Place) int {
+	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+}
+
+func hasPlace(ascending []Place, at Place) bool {
+	_, found := slices.BinarySearchFunc(ascending, at, ComparePlaces)
+	return found
+}
+
+func codePlaces(c *wire.Codec, places *[]Place) { wire.Slice(c, places, codePlace) }
+
+// ResetBreakerCommand follows a success. It closes the breaker, and refills its budget.
+type ResetBreakerCommand struct {
+	ID model.SubscriptionID
+}
+
+// Kind implements Command.
+func (*ResetBreakerCommand) Kind() Kind { return KindResetBreaker }
 
 // Code implements wire.Coder.
-func (v *BreakerCommand) Code(c *wire.Codec) {
-	wire.Uint(c, &v.ID)
-	if wire.Uint(c, &v.Action); v.Action > BreakerClose {
-		c.Fail(fmt.Errorf("breaker action %d is unknown to this build", v.Action))
-	}
-	wire.Slice(c, &v.Leased, codePlace)
-}
+func (v *ResetBreakerCommand) Code(c *wire.Codec) { wire.Uint(c, &v.ID) }
 
-func (v *BreakerCommand) apply(s *State) Outcome {
+func (v *ResetBreakerCommand) apply(s *State) (out Outcome) {
 	sub := s.subscriptions[v.ID]
 	if sub == nil {
-		return Outcome{}
+		return out
 	}
-	switch v.Action {
-	case BreakerDisable:
-		sub.breaker = breaker.State{}
-		sub.exemptDelivery = 0
-		for i := range sub.partitions {
-			sub.partitions[i].exemptTo, sub.partitions[i].succeededTo = 0, 0
-		}
-	case BreakerEnable:
-		sub.breaker.Enabled = true
-	case BreakerOpen:
-		sub.breaker.Trip(s.clock.Aged)
-	case BreakerClose:
-		if !sub.breaker.Open {
-			break
-		}
-		sub.breaker.Close()
-		// What is still leased was delivered during the outage or before it.
-		sub.exemptDelivery = sub.deliveries
-		for _, end := range v.Leased {
-			if sub.InRange(end.Partition) == nil {
-				sub.partitions[end.Partition].exemptTo = end.Offset
-			}
-		}
-		return Outcome{Changes: Changes{ID: v.ID, ResumedAt: s.clock.Aged}}
+	if sub.count.OpenedAt != 0 {
+		out.Changes = Changes{ID: v.ID, ResumedAt: s.clock.Aged}
 	}
-	return Outcome{}
+	sub.count = Breaker{}
+	return out
 }
 
-// judge returns the reason with which a failure is recorded. exempt says that its delivery predates the breaker's
-// last closing. A rejection is the handler's verdict on the message, so it always counts.
-func (s *Subscription) judge(at Place, exempt bool, why Reason) Reason {
+// judge returns the reason with which a failure is recorded. isExempt is for judgeV7.
+func (s *Subscription) judge(at Place, isExempt bool, why Reason) Reason {
 	part := &s.partitions[at.Partition]
-	if why.Cause == CauseRejected || part.IsAcked(at.Offset) {
-		return why
-	}
-	// Until the breaker has decided, thousands of good messages could use all attempts but their last.
-	isUndecided := why.ExcusesTripping && s.breaker.Tripping()
-	if s.pause.On || exempt || isUndecided {
+	isLast := part.Attempts(at.Offset)+1 == why.Attempts
+	switch {
+	case why.Cause == CauseRejected, part.IsAcked(at.Offset):
+		// A rejection is the handler's verdict on the message, so it always counts.
+	case s.pause.On, isExempt, hasPlace(why.Excused, at):
 		why.excused = true
-		return why
+	case s.breaker.Enabled:
+		why.excused = !s.judgeV7(at, isLast, &why)
+	case why.Budget == 0, hasPlace(why.Proven, at):
+	case s.count.Unproven >= why.Budget:
+		why.excused = true
+	case isLast:
+		s.count.Unproven++
+		if s.count.Unproven == why.Budget {
+			s.count.OpenedAt = why.at
+		}
 	}
-	if !s.breaker.Enabled {
-		return why
-	}
-	final := part.Attempts(at.Offset)+1 == why.Attempts
-	// One crash fails everything that the member held.
-	isBystander := why.Cause == CauseMemberLost && !final
-	why.excused = !s.breaker.Fail(breaker.Failure{
-		Message:      call.PartitionOffset{Partition: at.Partition, Offset: at.Offset},
-		Final:        final,
-		Inconclusive: isBystander || why.Deferred || at.Offset < part.succeededTo,
-	})
 	return why
 }
 
@@ -112,13 +100,4 @@ func (p *Partition) AcksAnything(item AckItem) bool {
 		}
 	}
 	return false
-}
-
-// succeed tells the breaker of an ack that is about to be applied.
-func (s *Subscription) succeed(item AckItem) {
-	part := &s.partitions[item.Partition]
-	if s.breaker.Enabled && !s.breaker.Open && part.AcksAnything(item) {
-		s.breaker.Succeed()
-		part.succeededTo = max(part.succeededTo, item.End())
-	}
 }

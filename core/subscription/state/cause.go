@@ -21,7 +21,7 @@ const (
 
 	// From cluster version 6 on, a message can be dead-lettered without a failure.
 	CauseSkipped // by an operator
-	CauseBreaker // so that an open circuit breaker can try the next one
+	CauseBreaker // by a BreakerV7, to try the next message
 )
 
 func (k *Cause) code(c *wire.Codec) {
@@ -38,8 +38,9 @@ type Reason struct {
 	Attempts uint32
 	Timed    bool // the failure's time is recorded
 	Deferred bool // see failure
-	// ExcusesTripping excuses the failures while the breaker is tripping. It is set from cluster version 7 on.
+	// ExcusesTripping excuses the failures while a BreakerV7 is tripping. It is set from cluster version 7 on.
 	ExcusesTripping bool
+	Verdicts        // from cluster version 8 on
 
 	// Apply sets these.
 	at      model.Wall // by the age clock; 0 unless it is timed

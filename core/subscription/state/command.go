@@ -58,6 +58,9 @@ const (
 
 	// Cluster version 7.
 	KindLoss Kind = 34
+
+	// Cluster version 8.
+	KindResetBreaker Kind = 35
 )
 
 // Command is what an entry does to the state.
@@ -282,6 +285,8 @@ func newCommand(k Kind) Command {
 		return &DiscardCommand{}
 	case KindLoss:
 		return &LossCommand{}
+	case KindResetBreaker:
+		return &ResetBreakerCommand{}
 	}
 	return nil
 }
@@ -313,6 +318,12 @@ var commandFields = map[Kind]tagged.Fields[Command]{
 			func(c Command) *bool { return &c.(*ReasonCommand).Why.Deferred }, (*wire.Codec).Bool),
 		tagged.Value(3, "a failure before a circuit breaker opens", compat.V7,
 			func(c Command) *bool { return &c.(*ReasonCommand).Why.ExcusesTripping }, (*wire.Codec).Bool),
+		tagged.Value(4, "a circuit breaker's budget", compat.V8,
+			func(c Command) *uint32 { return &c.(*ReasonCommand).Why.Budget }, wire.Uint[uint32]),
+		tagged.List(5, "a proven failure", compat.V8,
+			func(c Command) *[]Place { return &c.(*ReasonCommand).Why.Proven }, codePlaces),
+		tagged.List(6, "an excused failure", compat.V8,
+			func(c Command) *[]Place { return &c.(*ReasonCommand).Why.Excused }, codePlaces),
 	),
 }
 

@@ -47,7 +47,8 @@
 //	partial_ack.go  acks at the limit of ranges; pass.go  messages that a filter does not want
 //	cause.go      why attempts failed; delay.go  recorded delays and extensions; repeat.go  repeated nacks
 //	letters.go    dead letters; discard.go  exhausted messages without them; loss.go  messages that retention deletes
-//	breaker.go, pause.go, skip_message.go  the circuit breaker and an operator's controls
+//	breaker.go    the circuit breaker's count; breaker_v7.go  the breaker of earlier cluster versions
+//	pause.go, skip_message.go  an operator's controls
 //	kept.go       snapshots of cursors; expire.go  unused subscriptions
 //	backup.go     restored cursors; recover.go  the start of a new history
 //

@@ -19,7 +19,6 @@ type Outcome struct {
 	Ended      []bool                // lapse: by item; that delivery's end was counted before
 	Leases     []Leased              // lease: by pull
 	WasPaused  bool                  // pause
-	Excused    uint64                // failures that a pause or the circuit breaker has kept from using an attempt
 	Losses     []loss.Event
 
 	Unfinished []DeliveredMessage // seek: see lease.Table.Reset
@@ -38,6 +37,7 @@ type Changes struct {
 // FailureChange is an entry's effect on one failed message.
 type FailureChange struct {
 	Place
+	UsesAttempt bool
 	EndsDelay   bool
 	HasNewCause bool
 	At          model.Wall // with HasNewCause

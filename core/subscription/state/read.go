@@ -5,7 +5,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
@@ -79,7 +78,10 @@ func (s *Subscription) Ending() bool { return s.ending }
 func (s *Subscription) Pause() Pause { return s.pause }
 
 // Breaker returns the state of the circuit breaker.
-func (s *Subscription) Breaker() breaker.State { return s.breaker }
+func (s *Subscription) Breaker() Breaker { return s.count }
+
+// BreakerV7 returns the state of the circuit breaker before cluster version 8.
+func (s *Subscription) BreakerV7() *BreakerV7 { return new(s.breaker) }
 
 // ExactlyOnce returns the setting as of the latest lease entry.
 func (s *Subscription) ExactlyOnce() ExactlyOnceSetting { return s.exactlyOnce.ExactlyOnceSetting }

@@ -12,7 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
-// SkipMessageCommand gives up on messages, for an operator or for the circuit breaker. Unless it discards
+// SkipMessageCommand gives up on messages, for an operator or for a BreakerV7. Unless it discards
 // them, it only marks them as exhausted, and the usual steps then move them to the dead letters.
 type SkipMessageCommand struct {
 	ID        model.SubscriptionID
@@ -93,7 +93,7 @@ func (v *SkipMessageCommand) apply(s *State) Outcome {
 			offset, v.At.Partition)}
 	}
 	if v.Cause == CauseBreaker {
-		if part.fence != v.Fence || part.Failure(offset) == nil || !sub.breaker.Force() {
+		if part.fence != v.Fence || part.Failure(offset) == nil || !sub.breaker.force() {
 			return Outcome{Err: model.Errorf(model.Aborted, "the circuit breaker's judgment is outdated")}
 		}
 	} else {

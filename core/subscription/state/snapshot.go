@@ -16,6 +16,7 @@ import (
 // epochsVersion likewise says that their offsets have leader epochs.
 // controlsVersion adds pauses, circuit breakers, since when messages have been failing, buffered leases
 // and exactly-once delivery. consumersVersion adds what is known of the members' clients, and the losses.
+// breakerVersion adds the counts of unproven dead letters.
 const (
 	snapshotVersion  = 8
 	timersVersion    = 9
@@ -24,6 +25,7 @@ const (
 	epochsVersion    = 12
 	controlsVersion  = 13
 	consumersVersion = 14
+	breakerVersion   = 15
 )
 
 // snapshot is the state in the order it is encoded.
@@ -42,7 +44,10 @@ type snapshot struct {
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
 	hasLosses := v.groupsNeedV7 || slices.ContainsFunc(v.subscriptions, (*Subscription).hasLosses)
-	if c.Decoding || hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {
+	hasUnproven := func(s *Subscription) bool { return s.count.Unproven > 0 }
+	if c.Decoding || slices.ContainsFunc(v.subscriptions, hasUnproven) {
+		version = breakerVersion
+	} else if hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {
 		version = consumersVersion
 	} else if v.groupConsumers || slices.ContainsFunc(v.subscriptions, (*Subscription).hasControls) {
 		version = controlsVersion
@@ -88,6 +93,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 		if version >= consumersVersion {
 			(*s).codeConsumers(c)
 			(*s).codeLosses(c)
+		}
+		if version >= breakerVersion {
+			(*s).count.code(c)
 		}
 	})
 	if version >= causesVersion {
@@ -140,15 +148,15 @@ func (s *Subscription) code(c *wire.Codec) {
 // hasControls reports whether a snapshot of the subscription needs cluster version 6.
 func (s *Subscription) hasControls() bool {
 	isNew := func(f Failure) bool { return f.since != 0 || f.deferred || f.excused > 0 || f.cause > CauseRejected }
-	return s.pause.On || s.breaker.Enabled || s.hasBuffered() || s.exactlyOnce.Changed != 0 || s.discards.Count > 0 ||
-		s.exactlyOnce.hasConfirmed ||
+	return s.pause.On || s.breaker.Enabled || s.hasBuffered() || s.exactlyOnce.Changed != 0 ||
+		s.discards.Count > 0 || s.exactlyOnce.hasConfirmed ||
 		slices.ContainsFunc(s.partitions, func(p Partition) bool { return slices.ContainsFunc(p.failed, isNew) })
 }
 
 // codeControls codes the fields that follow a subscription's causes in snapshot format 13.
 func (s *Subscription) codeControls(c *wire.Codec) {
 	s.pause.code(c)
-	s.breaker.Code(c)
+	s.breaker.code(c)
 	wire.Uint(c, &s.exemptDelivery)
 	s.codeBuffered(c)
 	s.exactlyOnce.code(c)

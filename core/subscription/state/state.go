@@ -7,7 +7,6 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/internal/lease"
 	"github.com/tapedeck/tapedeck/core/internal/loss"
@@ -47,8 +46,9 @@ type Subscription struct {
 	ending     bool       // found unused for too long; whether it ends is meta's word
 
 	pause   Pause
-	breaker breaker.State
-	// exemptDelivery is the last delivery before the breaker closed. Failures up to it use no attempt.
+	count   Breaker
+	breaker BreakerV7
+	// exemptDelivery is the last delivery before that breaker closed. Failures up to it use no attempt.
 	exemptDelivery uint64
 	exactlyOnce    exactlyOnce
 	discards       Discards
@@ -91,7 +91,7 @@ type Partition struct {
 	frontier  model.Offset
 	extension Extension // ordered mode
 
-	// These are kept only with a circuit breaker.
+	// These are kept only with a BreakerV7.
 	exemptTo    model.Offset // ordered mode: like exemptDelivery, for the leases below this offset
 	succeededTo model.Offset // the end of the highest ack
 

@@ -261,7 +261,7 @@ func created(c *call.CreateSubscriptionCall, g Guarantees) checker.Create {
 		Shared: s.Mode == model.ModeShared, KeyOrdered: s.KeyOrdered, Attempts: s.MaxAttempts,
 		DeadLetters: s.DeadLetterTopic, Filtered: s.Filter != "", Tag: g.Tag, Isolates: g.IsolatesLastAttempt,
 		Lease: g.MinLease, Expires: s.ExpireWhenUnusedIn > 0, Unused: g.MinUnused, Redriven: g.Redriven,
-		Discards: s.Discards()}
+		Discards: s.DropsRejected(), Breaker: s.MaxAttempts > 0 && s.CircuitBreaker != model.Off}
 }
 
 // ack notes one operation per partition named, for what is acked up to an offset

@@ -29,6 +29,7 @@ func (s *server) createSubscription(ctx context.Context, sub *pubsubpb.Subscript
 		return nil, err
 	}
 	c.settings.Mode, c.settings.KeyOrdered = model.ModeShared, sub.GetEnableMessageOrdering()
+	c.settings.CircuitBreaker = model.Off // every failure uses an attempt, as in Google's service
 	c.Alias, c.Exclusive = name.String(), true
 	c.set(topicLabel, sub.GetTopic())
 	c.set(filterLabel, sub.GetFilter())

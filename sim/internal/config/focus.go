@@ -135,6 +135,7 @@ func (f *focused) work(shared bool) {
 	}
 	if w.Attempts > 0 {
 		w.Poison = random.Pick[uint64](f.s, 3, 10)
+		w.drawBreaker(f.s)
 	}
 	if !shared && w.Consumers > 0 && f.oneIn(2) { // see drawRepeats
 		f.Choices[choice.AskedAgain], w.Lease = choice.Sites()[choice.AskedAgain], 4*time.Second

@@ -18,6 +18,9 @@ type WorkOptions struct {
 	Workers, Consumers int    // members that call the API directly, and that use the client library
 	Seekers            int    // clients that seek
 	Poison             uint64 // one in this many messages is always nacked; 0: none
+	WithoutBreaker     bool
+	// Outage is the length of the repeated times in which every message fails; 0: there are none.
+	Outage time.Duration
 	// Lease is both the ack deadline and the session timeout; 0: as for the other subscriptions.
 	// With a long one, only a nack causes a redelivery.
 	Lease time.Duration
@@ -35,8 +38,17 @@ func drawWork(s *random.Stream, o *Options) {
 		}
 		if w.Attempts > 0 {
 			w.Poison = random.Pick[uint64](s, 5, 20)
+			w.drawBreaker(s)
 		}
 		o.Work = append(o.Work, w)
+	}
+}
+
+// drawBreaker leaves some runs without a breaker, because their histories must count every failure.
+func (w *WorkOptions) drawBreaker(s *random.Stream) {
+	w.WithoutBreaker = s.IntN(3) == 0
+	if !w.WithoutBreaker {
+		w.Outage = random.Pick(s, 0, 2*time.Second, 4*time.Second)
 	}
 }
 
@@ -46,7 +58,7 @@ func (w *WorkOptions) command() string {
 	for _, is := range []struct {
 		name string
 		on   bool
-	}{{"shared", w.Shared}, {"key_ordered", w.KeyOrdered}} {
+	}{{"shared", w.Shared}, {"key_ordered", w.KeyOrdered}, {"without_breaker", w.WithoutBreaker}} {
 		if is.on {
 			line.named(is.name, "true")
 		}
@@ -60,6 +72,9 @@ func (w *WorkOptions) command() string {
 		if n.value != 0 {
 			line.named(n.name, uitoa(n.value))
 		}
+	}
+	if w.Outage > 0 {
+		line.named("outage", w.Outage.String())
 	}
 	if w.Lease > 0 {
 		line.named("lease", w.Lease.String())

@@ -182,6 +182,7 @@ func (c *cluster) subscribe(name string, s settings) {
 // subscribeExactly is subscribe without the seed's key ordering.
 func (c *cluster) subscribeExactly(name string, s settings) {
 	s.AckDeadline, s.SessionTimeout = cmp.Or(s.AckDeadline, 10*time.Minute), cmp.Or(s.SessionTimeout, 10*time.Minute)
+	s.CircuitBreaker = cmp.Or(s.CircuitBreaker, model.Off) // most scripts count on every failure
 	c.must(&call.CreateSubscriptionCall{Topic: "t", Name: name, Settings: s})
 }
 

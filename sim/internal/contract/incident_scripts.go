@@ -2,9 +2,9 @@ package contract
 
 import (
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/breaker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -48,7 +48,7 @@ func (c *cluster) inAnyMode(s settings) settings {
 	return s
 }
 
-func (c *cluster) anyToggle() model.Toggle { return random.Pick(c.rand, 0, model.On) }
+func (c *cluster) anyToggle() model.Toggle { return random.Pick(c.rand, model.Off, model.On) }
 
 // failOnly returns a handler that misbehaves for some messages.
 func failOnly(how behavior, bad ...call.PartitionOffset) func(call.PartitionOffset) behavior {
@@ -95,7 +95,7 @@ func healthyConsumers(c *cluster) {
 			}
 			return behavior{}
 		}
-		in.publishNow(2 * breaker.Threshold)
+		in.publishNow(2 * call.BreakerBudget)
 		for range 6 {
 			in.wait(time.Second)
 			in.require(in.subscription().Description.Health.Breaker.State != call.BreakerOpen, "delays open the breaker")
@@ -163,7 +163,7 @@ func poisonMessages(c *cluster) {
 
 // outage fails every message for a while.
 func outage(c *cluster) {
-	in := c.anyIncident(settings{MaxAttempts: random.Pick[uint32](c.rand, 0, 1, 2, 5, 5), CircuitBreaker: model.On,
+	in := c.anyIncident(settings{MaxAttempts: random.Pick[uint32](c.rand, 1, 2, 5, 5), CircuitBreaker: model.On,
 		MinBackoff: random.Pick(c.rand, time.Millisecond, 100*time.Millisecond), MaxBackoff: time.Second})
 	in.startConsumers(4)
 	in.rate = 5
@@ -172,56 +172,36 @@ func outage(c *cluster) {
 	in.handler = failAll
 	in.allowed = []diagnosis.Cause{diagnosis.Failing}
 	isOpen := func() bool { return in.subscription().Description.Health.Breaker.State == call.BreakerOpen }
-	// Without dead letters, only the first message of each partition or key can fail.
-	heads := in.partitions
-	if in.settings.KeyOrdered {
-		heads *= in.keys
-	}
-	hasOrder := in.settings.Mode != model.ModeShared || in.settings.KeyOrdered
-	opens := in.settings.MaxAttempts > 0 || !hasOrder || heads >= 2*breaker.Threshold
-	if opens {
-		in.within(3*slack, "the breaker opens", isOpen)
-		in.awaitAlarm(diagnosis.Failing, slack)
-		in.wait(2 * time.Second) // for the buffered messages
-	} else {
-		// The guide's table of causes gives "failing" only from three different messages on.
-		in.allowed = append(in.allowed, diagnosis.Stuck)
-	}
-	began, before := in.Loop.Now, len(in.starts)
+	in.within(3*slack, "the breaker opens", isOpen)
+	in.awaitAlarm(diagnosis.Failing, slack)
 	in.wait(in.rand.Between(0, 20*time.Second))
 	in.maybeFailOver()
 	in.wait(in.rand.Between(time.Second, 30*time.Second))
-	if opens {
-		probes := in.starts[before:]
-		in.require(isOpen(), "the breaker has closed during the outage in %s", in.describe())
-		const minProbeInterval = time.Second / 5
-		in.require(time.Duration(len(probes)-1)*minProbeInterval <= in.Loop.Now-began, "%d probes in %v in %s",
-			len(probes), in.Loop.Now-began, in.describe())
-	}
+	in.require(isOpen(), "the breaker has closed during the outage in %s", in.describe())
 
 	in.handler = succeedQuickly
-	if !opens {
-		in.allowed = append(in.allowed, diagnosis.TooSlow) // nothing was acked during the window of the rates
-	}
-	dead := in.end(breaker.MaxProbeInterval + failoverTime + 3*slack)
-	in.require(len(dead) <= breaker.Budget, "%d dead letters in %s", len(dead), in.describe())
+	dead := in.end(failoverTime + 3*slack)
+	in.require(len(dead) <= call.BreakerBudget, "%d dead letters in %s", len(dead), in.describe())
 }
 
-// poisonInARow looks like an outage, but the messages behind the poison must get their turn.
+// poisonInARow cannot be told from an outage. The command that its alarm names must get the messages behind it done.
 func poisonInARow(c *cluster) {
 	s := settings{MaxAttempts: 2, CircuitBreaker: model.On, Mode: random.Pick(c.rand, model.ModeOrdered, model.ModeShared)}
 	s.KeyOrdered = s.Mode == model.ModeShared
 	in := c.newIncident(1, 1, s)
 	var poison positions
-	for range breaker.Threshold + 1 {
+	for range call.BreakerBudget + 2 {
 		poison = append(poison, in.publishOne())
 	}
 	in.publishOne()
 	in.handler = failOnly(behavior{err: "poison"}, poison...)
 	in.allowed = []diagnosis.Cause{diagnosis.Failing}
 	in.startConsumers(2)
-	dead := in.end(patience)
-	in.require(len(dead) == len(poison) && dead[poison[len(poison)-1]] == "circuit-breaker", "dead letters: %v", dead)
+	in.within(patience, "the alarm names the command", func() bool {
+		return strings.Contains(in.diagnose().Advice, "--circuit-breaker=false")
+	})
+	in.update(settings{CircuitBreaker: model.Off})
+	in.equal("dead letters", len(in.end(patience)), len(poison))
 }
 
 // hungHandler never returns for one message, while its consumer keeps the lease.

@@ -10,43 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
 )
 
-// A new coordinator does not know why a message has failed, even if the members of that time are gone.
-func TestTheModelLetsALastAttemptAvoidANewMemberAfterAFailover(t *testing.T) {
-	var r *recorder
-	var lastPull *refmodel.Call
-	var withoutMembers time.Duration
-	run(contract{run: func(c *cluster) {
-		c.create()
-		c.startNodes()
-		r = newRecorder(c)
-		pull := func(member model.MemberID, messages uint32) *refmodel.Call {
-			started := r.start(c.Nodes[0], &call.Pull{Subscription: "t/s", Member: member, MaxMessages: messages})
-			r.run(patience, func() bool { return started.To != 0 })
-			return started
-		}
-		r.send(admin(&call.CreateTopic{Name: "t", Partitions: 1, Settings: model.TopicSettings{Replicas: 1}}))
-		r.send(admin(&call.CreateTopic{Name: "dead", Partitions: 1, Settings: model.TopicSettings{Replicas: 1}}))
-		r.send(&call.CreateSubscriptionCall{Topic: "t", Name: "s", Settings: model.SubscriptionSettings{
-			Mode: model.ModeShared, SessionTimeout: 2 * time.Second, MaxAttempts: 2, DeadLetterTopic: "dead"}})
-		r.send(&call.Publish{Topic: "t", Messages: []batch.Message{{Payload: []byte("a")}, {Payload: []byte("b")}}})
-		r.run(patience, func() bool { return len(r.pending) == 0 })
-		pull("lost", 2)
-		withoutMembers = c.Loop.Now + 10*time.Second
-		r.run(patience, func() bool { return c.Loop.Now > withoutMembers+time.Second })
-		pull("working", 1)
-		lastPull = pull("new", 1)
-	}}, 1)
-
-	lastPull.Result = &call.PullResult{Member: "new", Generation: lastPull.Result.(*call.PullResult).Generation}
-	if refmodel.Check(&r.history) == nil {
-		t.Error("the model lets a message wait without a nack or a failover")
-	}
-	r.history.Failovers = append(r.history.Failovers, withoutMembers)
-	if mismatch := refmodel.Check(&r.history); mismatch != nil {
-		t.Error(mismatch)
-	}
-}
-
 // Otherwise each timer that is due in an outage doubles the states that the model must consider.
 func TestTheModelEndsNoLeaseWithoutACoordinator(t *testing.T) {
 	var r *recorder

@@ -25,7 +25,8 @@ func TestTheModelIsolatesAMessageThatKeepsCrashingItsMembers(t *testing.T) {
 		r.send(admin(&call.CreateTopic{Name: "t", Partitions: 1, Settings: model.TopicSettings{Replicas: 1}}))
 		r.send(admin(&call.CreateTopic{Name: "dead", Partitions: 1, Settings: model.TopicSettings{Replicas: 1}}))
 		r.send(&call.CreateSubscriptionCall{Topic: "t", Name: "s", Settings: model.SubscriptionSettings{
-			Mode: model.ModeShared, SessionTimeout: 2 * time.Second, MaxAttempts: 100, DeadLetterTopic: "dead"}})
+			Mode: model.ModeShared, SessionTimeout: 2 * time.Second, MaxAttempts: 100, DeadLetterTopic: "dead",
+			CircuitBreaker: model.Off}})
 		r.send(&call.Publish{Topic: "t", Messages: []batch.Message{{Payload: []byte("a")}, {Payload: []byte("b")}}})
 		r.run(patience, func() bool { return len(r.pending) == 0 })
 		for range 4 {

@@ -101,7 +101,8 @@ var notDrawn = map[string]string{
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
 
-	"Redrive.Start": "the contract of lost dead letters, and the tests of the CLI",
+	"DismissDeadLetters.Partition": "Redrive.Partition, which takes the same path",
+	"Redrive.Start":                "the contract of lost dead letters, and the tests of the CLI",
 
 	"BindShareGroup":  "the share workload",
 	"GetGroupConfig":  "the share workload",

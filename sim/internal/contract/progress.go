@@ -142,11 +142,7 @@ func (r *progressRun) finishRun() {
 	for (r.monitor.inOutage() || r.monitor.isPaused()) && r.Loop.Ran < maxEvents {
 		r.observe(tick)
 	}
-	deadline := maxWait
-	if r.plan.settings.CircuitBreaker == model.On {
-		deadline = maxWaitWithBreaker
-	}
-	r.observe(deadline + 2*slack)
+	r.observe(maxWait + 2*slack)
 
 	const checksPerDeadline = int(maxWait / tick)
 	if r.monitor.Coverage.Backlog >= checksPerDeadline {
@@ -182,11 +178,10 @@ func (r *progressRun) observe(d time.Duration) {
 }
 
 func (r *progressRun) observeOutage() {
-	hasBreaker := r.plan.settings.CircuitBreaker == model.On
 	switch {
 	case r.Loop.Now >= r.outageEnd:
 		r.monitor.endOutage()
-	case hasBreaker && r.subscription().Description.Health.Breaker.State == call.BreakerOpen:
+	case r.monitor.hasBreaker() && r.subscription().Description.Health.Breaker.State == call.BreakerOpen:
 		r.monitor.breakerIsOpen()
 	}
 }

@@ -37,7 +37,7 @@ func (p *progressPlan) favorLostMessages(s *random.Stream) {
 	p.keys = max(p.keys, 100)
 	p.settings.Mode = model.ModeOrdered
 	p.settings.KeyOrdered = false
-	p.settings.CircuitBreaker = 0
+	p.settings.CircuitBreaker = model.Off
 	p.settings.MaxAttempts = random.Pick[uint32](s, 1, 2)
 	p.settings.DeadLetterTopic = "dead"
 	p.job = time.Second

@@ -7,26 +7,42 @@ import (
 )
 
 const (
-	maxOutageLetters   = 10
-	maxProbesPerSecond = 5
+	maxUnproven = 10
 	// rememberedBatches is how many failed batches a consumer shrinks even without an attempt.
 	rememberedBatches = 8
 	// ackDelay is longer than a client collects acks.
 	ackDelay = 200 * time.Millisecond
-	// probeWindow is the time over which the rate of probes is measured.
-	probeWindow = 4 * time.Second
+	// retryWindow is the time over which the rate of retries is measured.
+	retryWindow = 4 * time.Second
+	// maxBrokenRetries covers a handover, and a partition that has just moved twice.
+	maxBrokenRetries = 20
 )
 
 // progressOutage is a time during which every call fails.
 type progressOutage struct {
 	isOn    bool
 	number  int // of the latest one, from 1
-	letters int // its dead letters
-	// lastAckAt bounds the acks of the calls before it. Each of them allows ten more dead letters.
-	lastAckAt time.Duration
+	letters int // its unproven dead letters
+	// countsFrom bounds the acks that can have refilled the budget.
+	countsFrom time.Duration
 	// openSince is when the breaker was first seen open during it; 0: not yet.
 	openSince time.Duration
-	probes    []time.Duration // their starts, within probeWindow
+	// voidUntil is the end of the latest outage that has opened the breaker. No earlier failure can be proven.
+	voidUntil time.Duration
+	beganAt   time.Duration
+}
+
+// success describes a successful call.
+type success struct {
+	receivedAt time.Duration
+	message    *progressMessage
+}
+
+// mayProve reports whether a success can be evidence against a message that has failed.
+func (s *success) mayProve(msg *progressMessage, f *failure) bool {
+	isLaterInBuffer := s.message.Partition == msg.Partition && s.message.Offset > msg.Offset &&
+		s.receivedAt >= f.receivedAt
+	return s.receivedAt > f.at || isLaterInBuffer
 }
 
 func (o *progressOutage) current() int {
@@ -38,11 +54,18 @@ func (o *progressOutage) current() int {
 
 // BeginOutage reports that every call fails from now on.
 func (m *progressMonitor) BeginOutage() {
-	m.outage = progressOutage{isOn: true, number: m.outage.number + 1, lastAckAt: m.lastAckAt}
+	now := m.cfg.Now()
+	m.outage = progressOutage{isOn: true, number: m.outage.number + 1, voidUntil: m.outage.voidUntil, beganAt: now,
+		countsFrom: m.outage.countsFrom}
 }
 
 // endOutage reports that only bad messages fail from now on.
-func (m *progressMonitor) endOutage() { m.outage.isOn = false }
+func (m *progressMonitor) endOutage() {
+	m.outage.isOn = false
+	if m.outage.openSince != 0 {
+		m.outage.voidUntil = m.cfg.Now()
+	}
+}
 
 // inOutage reports whether every call fails.
 func (m *progressMonitor) inOutage() bool { return m.outage.isOn }
@@ -54,19 +77,50 @@ func (m *progressMonitor) breakerIsOpen() {
 	}
 }
 
-// checkProbeRate ignores the calls for messages that were delivered before the breaker opened.
-func (m *progressMonitor) checkProbeRate(c *progressCall) {
-	o := &m.outage
-	if !o.isOn || o.openSince == 0 || c.messages[0].receivedAt <= o.openSince {
+func (m *progressMonitor) noteSuccess(w *progressMember, msg *progressMessage) {
+	now, o := m.cfg.Now(), &m.outage
+	w.failedCalls = 0
+	if msg.holder == w && msg.receivedAt >= m.healthyFrom {
+		w.succeededFrom = max(w.succeededFrom, msg.receivedAt-ackDelay)
+	}
+	m.successes = append(m.successes, success{receivedAt: msg.receivedAt, message: msg})
+	if mayFollowLetter := len(m.givenUp) > 0 && m.givenUp[0] < msg.receivedAt+2*tick; mayFollowLetter {
+		o.letters, o.openSince, o.countsFrom = 0, 0, now+ackDelay
+	}
+}
+
+func (m *progressMonitor) noteFailure(c *progressCall, msg *progressMessage) {
+	w := c.member
+	msg.failures++
+	msg.lastFailure = failure{at: m.cfg.Now(), receivedAt: msg.receivedAt, member: w, isBroken: w.isBroken,
+		messages: len(c.messages), outage: m.outage.current()}
+	if msg.evidence.at <= m.outage.voidUntil {
+		msg.evidence = msg.lastFailure
+	}
+	msg.brokenFailures++
+	if !w.isBroken {
+		msg.brokenFailures = 0
+	}
+	mustMove := m.isOrdered() && m.hasBreaker() && !m.hasOtherTrouble && len(m.members) > 1
+	if mustMove && msg.brokenFailures > int(m.cfg.Settings.MaxAttempts)+maxBrokenRetries {
+		m.cfg.Violate(brokenContained, "%v has failed %d times in a row at the broken %s, beside healthy members", msg,
+			msg.brokenFailures, w.ID)
+	}
+}
+
+// checkRetryRate ignores the calls for messages that were delivered before the breaker opened.
+func (m *progressMonitor) checkRetryRate(c *progressCall) {
+	o, w, msg := &m.outage, c.member, c.messages[0]
+	// A retry can wait in a buffer, so its time is that of its delivery.
+	at := msg.receivedAt
+	if !o.isOn || o.openSince == 0 || msg.failures == 0 || at <= max(o.openSince, m.healthyFrom) {
 		return
 	}
-	// A probe can wait in a buffer, so its time is that of its delivery.
-	at := c.messages[0].receivedAt
-	o.probes = slices.DeleteFunc(o.probes, func(t time.Duration) bool { return (at - t).Abs() >= probeWindow })
-	o.probes = append(o.probes, at)
-	if len(o.probes) > maxProbesPerSecond*int(probeWindow/time.Second) {
-		m.cfg.Violate(outageContained, "the open breaker has made %d calls within %v, the last for %v at %s",
-			len(o.probes), probeWindow, c.messages[0], c.member.ID)
+	w.retries = slices.DeleteFunc(w.retries, func(t time.Duration) bool { return (at - t).Abs() >= retryWindow })
+	w.retries = append(w.retries, at)
+	if len(w.retries) > int(retryWindow/time.Second)+1 {
+		m.cfg.Violate(outageContained, "the open breaker has given %s %d retries within %v, the last of %v", w.ID,
+			len(w.retries), retryWindow, msg)
 	}
 }
 
@@ -77,8 +131,8 @@ func (m *progressMonitor) checkFailedBatch(c *progressCall) {
 	if !hasGood || m.outage.isOn || !m.batchesShrink() {
 		return
 	}
-	// A batch shrinks with each attempt, and a breaker that is about to open counts none.
-	if m.hasBreaker() && w.streak.calls > rememberedBatches {
+	// A batch shrinks with each attempt, and an open breaker counts none.
+	if m.hasBreaker() && w.failedCalls > rememberedBatches {
 		return
 	}
 	var bad *progressMessage
@@ -109,39 +163,43 @@ func (m *progressMonitor) deadLetter(msg *progressMessage, cause string) {
 	if cause == "nacked" {
 		m.history.deadLettered = append(m.history.deadLettered, m.cfg.Now())
 	}
+	if cause == "skipped" {
+		return
+	}
+	m.givenUp = append(m.givenUp, m.cfg.Now())
 	last := msg.lastFailure
 	switch {
-	case cause == "skipped":
-	case cause == "circuit-breaker" && !m.hasSuccessor(msg):
-		m.cfg.Violate(outageContained, "the breaker has dead-lettered %v, for which no message waits", msg)
 	case last.outage != 0:
 		m.chargeOutage(msg)
-	case msg.IsBad, msg.IsExcused:
-	case cause == "nacked" && msg.failures == 0:
+	case msg.IsBad, msg.WasReturned, cause != "nacked":
+	case msg.failures == 0:
 		m.cfg.Violate(goodSurvives, "%v was dead-lettered as nacked, but no call of it has failed", msg)
-	case cause == "nacked" && !m.hasOtherTrouble && len(m.members) > 1 && !m.isOrdered():
-		m.cfg.Violate(goodSurvives, "%v was dead-lettered after %d failed calls, all at a broken member beside healthy ones",
-			msg, msg.failures)
-	case cause == "nacked" && last.messages > 1 && m.batchesShrink():
+	case last.isBroken:
+		m.brokenLetters++
+		if m.hasBreaker() && !m.hasOtherTrouble && m.brokenLetters > maxUnproven {
+			m.cfg.Violate(brokenContained, "%v is dead letter %d of the broken %s", msg, m.brokenLetters, last.member.ID)
+		}
+	case last.messages > 1 && m.batchesShrink():
 		m.cfg.Violate(goodSurvives, "%v was dead-lettered after %d failed calls, the last with %d messages", msg,
 			msg.failures, last.messages)
 	}
 }
 
-// hasSuccessor reports whether a later message must follow this one.
-func (m *progressMonitor) hasSuccessor(msg *progressMessage) bool {
-	later := m.logs[msg.Partition].messages[msg.Offset+1:]
-	return msg.order != nil && slices.ContainsFunc(later,
-		func(other *progressMessage) bool { return other.order == msg.order })
-}
+// batchesShrink is false if the first attempt is also the last, because that has a full batch.
+func (m *progressMonitor) batchesShrink() bool { return m.cfg.Settings.MaxAttempts != 1 }
 
 func (m *progressMonitor) chargeOutage(msg *progressMessage) {
 	o := &m.outage
-	if !m.hasBreaker() || msg.lastFailure.outage != o.number || msg.lastFailure.at < o.lastAckAt {
+	if !m.hasBreaker() || msg.lastFailure.outage != o.number || msg.lastFailure.at < o.countsFrom {
+		return
+	}
+	mayBeProven := msg.evidence.at < o.beganAt || msg.crashes > 0 ||
+		slices.ContainsFunc(m.successes, func(s success) bool { return s.mayProve(msg, &msg.evidence) })
+	if mayBeProven {
 		return
 	}
 	o.letters++
-	if o.letters > maxOutageLetters {
-		m.cfg.Violate(outageContained, "%v is dead letter %d of one outage", msg, o.letters)
+	if o.letters > maxUnproven {
+		m.cfg.Violate(outageContained, "%v is unproven dead letter %d of one outage", msg, o.letters)
 	}
 }

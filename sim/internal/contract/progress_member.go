@@ -22,13 +22,15 @@ type progressMemberConfig struct {
 // progressMember is a consumer's true state.
 type progressMember struct {
 	progressMemberConfig
-	monitor          *progressMonitor
-	calls            []*progressCall
-	hasLeft          bool
-	keeps            bool // it has what it has prefetched, and gives none of it back
-	isBroken         bool
-	streak           failureStreak
-	succeededAt      time.Duration
+	monitor     *progressMonitor
+	calls       []*progressCall
+	hasLeft     bool
+	keeps       bool // it has what it has prefetched, and gives none of it back
+	isBroken    bool
+	failedCalls int // since its last success
+	// succeededFrom is the latest time at which it has received a message with which it then succeeded.
+	succeededFrom    time.Duration
+	retries          []time.Duration // when it has received its latest ones from an open breaker
 	retrySucceededAt time.Duration
 	exitedAt         time.Duration
 
@@ -73,9 +75,6 @@ func (m *progressMonitor) Join(cfg progressMemberConfig) *progressMember {
 func (w *progressMember) Leave() {
 	w.hasLeft = true
 	w.keeps = w.IsForeign
-	if w.IsForeign {
-		w.monitor.stopping = append(w.monitor.stopping, w)
-	}
 	w.monitor.hasOtherTrouble = true
 	w.monitor.members = slices.DeleteFunc(w.monitor.members, func(other *progressMember) bool { return other == w })
 }
@@ -84,7 +83,6 @@ func (w *progressMember) Leave() {
 func (w *progressMember) Exit() {
 	w.keeps = false
 	w.exitedAt = w.monitor.cfg.Now()
-	w.monitor.stopping = slices.DeleteFunc(w.monitor.stopping, func(other *progressMember) bool { return other == w })
 }
 
 // Crash is Leave without a word to the cluster, which then waits for the session to end.
@@ -150,7 +148,6 @@ func (w *progressMember) Start(messages ...*progressMessage) *progressCall {
 	w.account()
 	c := &progressCall{member: w, messages: messages, began: m.cfg.Now()}
 	w.calls = append(w.calls, c)
-	w.streak.start(c.began, messages[0])
 	for _, msg := range messages {
 		msg.running++
 		msg.waited = 0
@@ -167,7 +164,7 @@ func (w *progressMember) Start(messages ...*progressMessage) *progressCall {
 	}
 	m.calls = append(m.calls, c)
 	m.checkPause(c)
-	m.checkProbeRate(c)
+	m.checkRetryRate(c)
 	return c
 }
 
@@ -187,25 +184,19 @@ func (c *progressCall) End(outcome progressOutcome) {
 		switch outcome {
 		case progressSucceeded:
 			msg.isHandled = true
-			w.streak.succeed(msg, m.healthyFrom)
-			w.succeededAt = now
+			m.noteSuccess(w, msg)
 			if msg.failures > 0 {
 				w.retrySucceededAt = now
 			}
-			m.lastAckAt = now + ackDelay
 			w.Drop(msg)
 		case progressFailed:
-			msg.failures++
-			w.streak.fail(now, w.succeededAt, msg)
-			msg.lastFailure = failure{at: now, messages: len(c.messages), outage: m.outage.current()}
+			m.noteFailure(c, msg)
 			w.Drop(msg)
 		case progressInterrupted:
 		}
 	}
-	m.longestCall = max(m.longestCall, w.longestCall)
 	if outcome == progressFailed {
-		m.failedCalls++
-		w.streak.calls++
+		w.failedCalls++
 		m.hasOtherTrouble = m.hasOtherTrouble || !w.isBroken
 		m.checkFailedBatch(c)
 	}

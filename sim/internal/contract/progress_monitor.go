@@ -10,9 +10,8 @@ import (
 
 // The times of the guarantee.
 const (
-	maxWait            = 15 * time.Second
-	maxWaitWithBreaker = 30 * time.Second
-	maxPauseDelay      = 5 * time.Second
+	maxWait       = 15 * time.Second
+	maxPauseDelay = 5 * time.Second
 )
 
 // The names of the invariants.
@@ -23,6 +22,7 @@ const (
 	batchesShrink   = "a bad message fails few batches"
 	goodSurvives    = "a good message is not dead-lettered"
 	outageContained = "the breaker contains an outage"
+	brokenContained = "the breaker contains a broken member"
 )
 
 // progressConfig connects a monitor to a simulation.
@@ -37,13 +37,12 @@ type progressConfig struct {
 
 // progressMonitor holds the true state of a subscription.
 type progressMonitor struct {
-	cfg      progressConfig
-	logs     []partitionLog
-	members  []*progressMember
-	stopping []*progressMember // foreign members that have left and not exited
-	orders   map[orderName]*order
-	calls    []*progressCall // also those of members that have left
-	history  progressHistory
+	cfg     progressConfig
+	logs    []partitionLog
+	members []*progressMember
+	orders  map[orderName]*order
+	calls   []*progressCall // also those of members that have left
+	history progressHistory
 
 	healthyFrom time.Duration
 	pause       interval // from its confirmation to its earliest end
@@ -51,9 +50,9 @@ type progressMonitor struct {
 	hasCrashed  bool // some member
 	// hasOtherTrouble says that more has gone wrong than a broken member, which may then be the best one left.
 	hasOtherTrouble bool
-	failedCalls     int
-	lastAckAt       time.Duration // the latest time of the last successful call's ack
-	longestCall     time.Duration
+	successes       []success
+	givenUp         []time.Duration // when each dead letter was seen, except the skipped ones
+	brokenLetters   int             // good messages that have last failed at a broken member
 
 	checkedAt time.Duration
 	checks    int
@@ -102,10 +101,8 @@ type progressMessage struct {
 	call.PartitionOffset
 	// IsBad says that every call with this message fails.
 	IsBad bool
-	// Attempt is that of its latest delivery to a foreign member. Those also use attempts without a call.
-	Attempt int
-	// IsExcused says that it may be dead-lettered although it is good.
-	IsExcused bool
+	// WasReturned says that a foreign member may have used an attempt of it without a call.
+	WasReturned bool
 
 	order           *order // nil: it needs none
 	publishedAt     time.Duration
@@ -119,6 +116,9 @@ type progressMessage struct {
 	failures    int
 	crashes     int // of members that held it, each of which may have used an attempt
 	lastFailure failure
+	// evidence is its first failure since an outage has opened the breaker.
+	evidence       failure
+	brokenFailures int // in a row
 	// failedBatches counts the calls of several messages that it has failed at batchMember.
 	failedBatches int
 	batchMember   *progressMember
@@ -129,9 +129,12 @@ type progressMessage struct {
 
 // failure describes a failed call.
 type failure struct {
-	at       time.Duration
-	messages int
-	outage   int // the number of the outage that caused it, or 0
+	at         time.Duration
+	receivedAt time.Duration
+	member     *progressMember
+	isBroken   bool // its member was
+	messages   int
+	outage     int // the number of the outage that caused it, or 0
 }
 
 func (m *progressMessage) String() string { return fmt.Sprintf("message %d/%d", m.Partition, m.Offset) }
@@ -146,7 +149,7 @@ func newProgressMonitor(cfg progressConfig, partitions int) *progressMonitor {
 }
 
 func (m *progressMonitor) isOrdered() bool  { return m.cfg.Settings.Mode != model.ModeShared }
-func (m *progressMonitor) hasBreaker() bool { return m.cfg.Settings.CircuitBreaker == model.On }
+func (m *progressMonitor) hasBreaker() bool { return m.cfg.Settings.HasBreaker() }
 
 // Publish appends a message to a partition.
 func (m *progressMonitor) Publish(p model.Partition, key string, isBad bool) *progressMessage {
@@ -212,4 +215,7 @@ func (m *progressMonitor) isPaused() bool { return m.pause.contains(m.cfg.Now())
 func (m *progressMonitor) unhealthyUntil(t time.Duration) {
 	m.healthyFrom = max(m.healthyFrom, t)
 	m.hasOtherTrouble = true
+	for _, w := range m.members {
+		w.succeededFrom = 0 // a new leader knows of no success
+	}
 }

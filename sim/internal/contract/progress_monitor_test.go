@@ -20,8 +20,7 @@ var (
 	ordered     = model.SubscriptionSettings{Mode: model.ModeOrdered}
 	shared      = model.SubscriptionSettings{Mode: model.ModeShared}
 	keyOrdered  = model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: true}
-	twoAttempts = model.SubscriptionSettings{Mode: model.ModeShared, MaxAttempts: 2}
-	withBreaker = model.SubscriptionSettings{Mode: model.ModeShared, CircuitBreaker: model.On}
+	withBreaker = model.SubscriptionSettings{Mode: model.ModeShared, CircuitBreaker: model.On, MaxAttempts: 2}
 )
 
 func newFixture(s model.SubscriptionSettings) *fixture {
@@ -71,8 +70,12 @@ func (f *fixture) failBatch(w *progressMember) (good *progressMessage) {
 }
 
 func (f *fixture) deadLetterInOutage(n int) {
-	w := f.join("a")
+	f.pass(1)
 	f.BeginOutage()
+	f.deadLetterAt(f.join("a"), n)
+}
+
+func (f *fixture) deadLetterAt(w *progressMember, n int) {
 	for range n {
 		msg := f.good("")
 		w.Start(msg).End(progressFailed)
@@ -80,7 +83,7 @@ func (f *fixture) deadLetterInOutage(n int) {
 	}
 }
 
-func (f *fixture) probeEvery(interval time.Duration) {
+func (f *fixture) retryEvery(interval time.Duration) {
 	w, msg := f.join("a"), f.good("")
 	f.pass(1)
 	f.BeginOutage()
@@ -99,18 +102,23 @@ func (f *fixture) startDuringPause(seconds int) {
 	w.Start(f.good(""))
 }
 
-// crashBesideFailingMember leaves a message that has lost an attempt in a crash to a member whose calls have failed.
-func (f *fixture) crashBesideFailingMember() {
-	a, b, msg := f.join("a"), f.join("b"), f.good("")
-	for range failingAfter {
-		bad := f.Publish(0, "", true)
-		b.Start(bad).End(progressFailed)
-		f.giveUp(bad)
+func (f *fixture) deadLetterAtBrokenMember(n int) {
+	broken := f.join("a")
+	f.join("b")
+	broken.Break()
+	f.deadLetterAt(broken, n)
+}
+
+// retryOneOfTwo fails two messages after some dead letters, and then retries only the first.
+func (f *fixture) retryOneOfTwo(letters int) {
+	w := f.join("a")
+	f.deadLetterAt(w, letters)
+	first := f.good("")
+	w.Start(f.good("")).End(progressFailed)
+	for range 100 {
+		w.Start(first).End(progressFailed)
+		f.pass(1)
 	}
-	f.pass(1)
-	a.Start(f.good("")).End(progressSucceeded)
-	a.Receive(msg)
-	a.Crash()
 }
 
 var monitorCases = []struct {
@@ -188,58 +196,20 @@ var monitorCases = []struct {
 			c.End(progressSucceeded)
 		}
 	}, "b has had no call for 16s"},
-	{"probes do not hide a good message that waits", withBreaker, func(f *fixture) {
-		w, bad := f.join("a"), f.Publish(0, "", true)
+	{"an open breaker holds an untried message back", withBreaker, func(f *fixture) {
+		f.deadLetterInOutage(10)
 		f.good("")
-		for range 40 {
-			w.Start(bad).End(progressFailed)
-			f.pass(1)
-		}
-	}, "message 0/1 has waited 32s, now at the broker"},
-	{"a good message is hidden among bad ones", withBreaker, func(f *fixture) {
-		f.join("a")
-		f.good("")
-		for range minGoodShareAtFullRate {
-			f.Publish(0, "", true)
-		}
-		f.pass(60)
-	}, ""},
-	{"a good message has failed among bad ones", withBreaker, func(f *fixture) {
-		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
-		for range minGoodShareOfFailed {
-			f.failBatch(w)
-			w.Start(f.Publish(0, "", true)).End(progressFailed)
-		}
-		f.pass(120)
-	}, memberIdles},
-	{"it is one of very few", withBreaker, func(f *fixture) {
-		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
-		f.failBatch(w)
-		for range minGoodShareOfFailed {
-			w.Start(f.Publish(0, "", true)).End(progressFailed)
-		}
-		f.pass(120)
-	}, ""},
-	{"a probe takes long", withBreaker, func(f *fixture) {
-		w := f.join("a")
-		w.Start(f.Publish(0, "", true)).End(progressFailed)
-		w.Start(f.good(""))
-		f.join("b")
-		f.good("")
-		f.pass(60)
-	}, ""},
+		f.pass(17)
+	}, "message 0/10 has waited 17s"},
+	{"an open breaker paces retries", withBreaker, func(f *fixture) { f.retryOneOfTwo(10) }, ""},
+	{"a closed one does not", withBreaker, func(f *fixture) { f.retryOneOfTwo(9) }, messageWaits},
 	{"a handler starts early in a pause", shared, func(f *fixture) { f.startDuringPause(5) }, ""},
 	{"a handler starts late in a pause", shared, func(f *fixture) { f.startDuringPause(6) }, pauseStopsCalls},
 	{"a good message dies in a batch", shared, func(f *fixture) {
 		f.deadLetter(f.failBatch(f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})), "nacked")
 	}, goodSurvives},
-	{"a broken member uses up the attempts", shared, func(f *fixture) {
-		broken, msg := f.join("a"), f.good("")
-		f.join("b")
-		broken.Break()
-		broken.Start(msg).End(progressFailed)
-		f.deadLetter(msg, "nacked")
-	}, "at a broken member"},
+	{"a broken member costs ten letters", withBreaker, func(f *fixture) { f.deadLetterAtBrokenMember(10) }, ""},
+	{"it costs eleven", withBreaker, func(f *fixture) { f.deadLetterAtBrokenMember(11) }, brokenContained},
 	{"batches do not shrink", shared, func(f *fixture) {
 		w := f.Join(progressMemberConfig{ID: "a", Handlers: 1, MaxBatch: 8})
 		f.failBatch(w)
@@ -249,16 +219,8 @@ var monitorCases = []struct {
 	}, batchesShrink},
 	{"an outage costs ten letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(10) }, ""},
 	{"an outage costs eleven letters", withBreaker, func(f *fixture) { f.deadLetterInOutage(11) }, outageContained},
-	{"a last attempt after a crash waits for a working member", twoAttempts, func(f *fixture) {
-		f.crashBesideFailingMember()
-		f.pass(60)
-	}, ""},
-	{"it waits too long", twoAttempts, func(f *fixture) {
-		f.crashBesideFailingMember()
-		f.pass(80)
-	}, "beside an idle handler of b"},
-	{"five probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 5) }, ""},
-	{"six probes a second", withBreaker, func(f *fixture) { f.probeEvery(time.Second / 6) }, outageContained},
+	{"one retry a second", withBreaker, func(f *fixture) { f.retryEvery(time.Second) }, ""},
+	{"two retries a second", withBreaker, func(f *fixture) { f.retryEvery(time.Second / 2) }, outageContained},
 }
 
 func TestMonitor(t *testing.T) {

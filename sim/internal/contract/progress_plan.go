@@ -95,7 +95,7 @@ func (p *progressPlan) usePubSub(s *random.Stream) {
 	p.usesPubSub = true
 	p.settings.Mode = model.ModeShared
 	p.settings.KeyOrdered = s.IntN(3) > 0
-	p.settings.CircuitBreaker = 0 // it cannot hold back what a library has received
+	p.settings.CircuitBreaker = model.Off // as if a Pub/Sub client had created it
 	p.settings.MaxAttempts = 5
 	p.settings.DeadLetterTopic = "dead"
 	p.settings.AckDeadline = subscriberExtension
@@ -116,7 +116,6 @@ func (p *progressPlan) usePubSub(s *random.Stream) {
 func (p *progressPlan) favorBusyKeys(s *random.Stream) {
 	p.settings.Mode = model.ModeShared
 	p.settings.KeyOrdered = true
-	p.settings.CircuitBreaker = 0
 	p.keys = max(p.partitions, random.Pick(s, 3, 4, 10))
 	p.job = random.Pick(s, 40*time.Millisecond, 60*time.Millisecond)
 	p.workers = 1
@@ -129,15 +128,12 @@ func (p *progressPlan) favorBusyKeys(s *random.Stream) {
 
 // favorBrokenWorker makes one worker fail every message, while the others are busy and nothing else fails.
 func (p *progressPlan) favorBrokenWorker(s *random.Stream) {
-	p.settings.StuckAfter = 0 // last attempts wait for a healthy member's job only that long
-	p.settings.Mode = model.ModeShared
-	p.settings.CircuitBreaker = 0
-	p.settings.MaxAttempts = 5
-	p.settings.DeadLetterTopic = "dead"
-	p.job = max(p.job, time.Second)
+	p.useBreaker(s)
+	p.job = random.Pick(s, 50*time.Millisecond, max(p.job, time.Second))
+	p.failsFast = true
 	p.workers = random.Pick(s, 2, 3)
 	p.backlog = 30
-	p.load = 100
+	p.load = random.Pick(s, 30, 100)
 	p.badEvery = 0
 	p.opening = &progressEvent{name: "a worker breaks", run: (*progressRun).breakWorker}
 }
@@ -170,21 +166,26 @@ func (p *progressPlan) favorStalledWorker(s *random.Stream) {
 // favorBreaker makes it likely that a breaker opens. That needs workers that have caught up, so that nothing succeeds
 // during a burst, and enough keys for some to stay free.
 func (p *progressPlan) favorBreaker(s *random.Stream) {
-	p.settings.Mode = model.ModeShared
-	p.settings.CircuitBreaker = model.On
+	p.useBreaker(s)
 	p.job = min(p.job, random.Pick(s, 50*time.Millisecond, 300*time.Millisecond, time.Second))
 	p.keys = max(p.keys, random.Pick(s, 100, 1000, 1000))
-	p.backlog = 0
+	p.backlog = random.Pick(s, 0, 0, 400)
 	p.load = 30
-	p.opening = &burstEvent
+	p.opening = random.Pick(s, &burstEvent, &outageEvent, &secondOutageEvent)
 	p.events = append(p.events, burstEvent, outageEvent, secondOutageEvent)
+}
+
+func (p *progressPlan) useBreaker(s *random.Stream) {
+	p.settings.CircuitBreaker = model.On
+	p.settings.MaxAttempts = random.Pick[uint32](s, 2, 5, 5)
+	p.settings.DeadLetterTopic = "dead"
 }
 
 func drawProgressSettings(s *random.Stream) settings {
 	set := settings{
 		Mode:           random.Pick(s, model.ModeOrdered, model.ModeShared, model.ModeShared, model.ModeShared),
 		MaxAttempts:    random.Pick[uint32](s, 0, 1, 2, 5, 5, 5),
-		CircuitBreaker: random.Pick(s, 0, 0, 0, model.On),
+		CircuitBreaker: random.Pick(s, model.Off, model.On, model.On),
 		AckDeadline:    model.DefaultAckDeadline,
 		SessionTimeout: model.DefaultSessionTimeout,
 		MinBackoff:     model.DefaultMinBackoff,

@@ -48,7 +48,6 @@ func drawSharePlan(s *random.Stream) progressPlan {
 	p.settings.Mode = model.ModeShared
 	p.settings.KeyOrdered = s.IntN(3) > 0
 	p.settings.AckDeadline = model.DefaultShareAckDeadline
-	p.settings.CircuitBreaker = 0
 	if p.settings.KeyOrdered {
 		p.job = max(p.job, 2*time.Second) // a response has one record of each key, and quick ones would cost many events
 		// An isolated last attempt would also wait for the locks of a stopped node.

@@ -160,7 +160,7 @@ func (w *shareWorker) receive(s *brokerSession, pulled *call.PullResult) {
 			got.keys = appendKeys(got.keys, &x)
 			for o := x.From; o < x.To; o++ {
 				m := r.monitor.Message(x.Partition, o)
-				m.Attempt = int(x.Attempt)
+				m.WasReturned = m.WasReturned || x.Attempt > 1
 				got.messages = append(got.messages, m)
 			}
 		}

@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -116,7 +115,7 @@ func (s *subscriber) messagesOf(result *call.PullResult) (messages []*streamMess
 			for i, end := view.Span(r.From, r.To); i < end; i++ {
 				m := &streamMessage{truth: s.run.monitor.Message(r.Partition, view.Base()+model.Offset(i)),
 					delivery: result.Delivery, generation: result.Generation, receivedAt: s.run.Loop.Now}
-				m.truth.Attempt = int(r.Attempt)
+				m.truth.WasReturned = m.truth.WasReturned || r.Attempt > 1
 				if s.run.plan.settings.KeyOrdered {
 					m.lane = lane{isOrdered: true, partition: r.Partition, key: string(decoded[i].Key)}
 				}
@@ -145,22 +144,13 @@ func (s *subscriber) receive(messages []*streamMessage) {
 		s.nacks = append(s.nacks, messages...)
 		for _, m := range messages {
 			s.member.Drop(m.truth)
-			isLastAttempt := m.truth.Attempt == int(s.run.plan.settings.MaxAttempts)
-			if s.run.parent.Excused(world.HungClientNacks, isLastAttempt && s.hasHungCall()) {
-				m.truth.IsExcused = true
-			}
+			m.truth.WasReturned = true
 		}
 	default:
 		s.queued = append(s.queued, messages...)
 	}
 	s.receipts = append(s.receipts, messages...)
 	s.step()
-}
-
-// hasHungCall reports whether the broker has stopped waiting to learn whether the client is stopping.
-func (s *subscriber) hasHungCall() bool {
-	hungAfter := cmp.Or(s.run.plan.settings.StuckAfter, model.DefaultStuckAfter)
-	return slices.ContainsFunc(s.running, func(m *streamMessage) bool { return s.run.Loop.Now-m.receivedAt >= hungAfter })
 }
 
 func (s *subscriber) step() {

@@ -31,13 +31,6 @@ func (m *progressMonitor) Check() {
 	}
 }
 
-func (m *progressMonitor) maxWait() time.Duration {
-	if m.hasBreaker() {
-		return maxWaitWithBreaker + m.probeAllowance()
-	}
-	return maxWait
-}
-
 // startable returns the messages that have a deadline, and restarts the clocks of the others.
 func (m *progressMonitor) startable() []*progressMessage {
 	now := m.cfg.Now()
@@ -52,7 +45,7 @@ func (m *progressMonitor) startable() []*progressMessage {
 			isNext = o.seenAt != m.checks && o.running == 0
 			o.seenAt = m.checks
 		}
-		if isDelivering && isNext && msg.running == 0 && now >= m.backoffEnd(msg) {
+		if isDelivering && isNext && msg.running == 0 && now >= m.backoffEnd(msg) && !msg.isKept() {
 			allowed = append(allowed, msg)
 		} else {
 			msg.waited = 0
@@ -61,7 +54,7 @@ func (m *progressMonitor) startable() []*progressMessage {
 	if isDelivering && hasBacklog {
 		m.Coverage.Backlog++
 	}
-	return m.withoutExceptions(allowed)
+	return allowed
 }
 
 // backoffEnd returns the latest end of a message's backoff.
@@ -78,7 +71,6 @@ func (m *progressMonitor) checkMessages(waiting []*progressMessage, elapsed time
 	if len(waiting) > 0 {
 		m.Coverage.Startable++
 	}
-	limit := m.maxWait()
 	for _, msg := range waiting {
 		idlest := m.idlestFor(msg)
 		if idlest == nil {
@@ -86,7 +78,7 @@ func (m *progressMonitor) checkMessages(waiting []*progressMessage, elapsed time
 		}
 		msg.waited += idlest.idleTime
 		// The message may have become startable only at the end of its first interval.
-		if msg.waited > limit+elapsed+batchAllowance(msg) {
+		if msg.waited > maxWait+elapsed+batchAllowance(msg) {
 			m.cfg.Violate(messageWaits, "%v has waited %v, now %s, beside an idle handler of %s", msg,
 				rounded(msg.waited), whereabouts(msg), idlest.ID)
 			return
@@ -98,7 +90,7 @@ func (m *progressMonitor) checkMessages(waiting []*progressMessage, elapsed time
 func (m *progressMonitor) idlestFor(msg *progressMessage) (idlest *progressMember) {
 	for _, w := range m.members {
 		isIdler := idlest == nil || w.idleTime > idlest.idleTime
-		if isIdler && m.mayTake(w, msg) {
+		if isIdler && m.mayTake(w, msg) && !m.mayBePaced(w, msg) {
 			idlest = w
 		}
 	}
@@ -120,7 +112,7 @@ func (m *progressMonitor) checkMember(w *progressMember, waiting []*progressMess
 		w.starvedSince = now
 		return
 	}
-	if idle := now - w.starvedSince; idle > m.maxWait()+batchAllowance(example) {
+	if idle := now - w.starvedSince; idle > maxWait+batchAllowance(example) {
 		m.cfg.Violate(memberIdles, "%s has had no call for %v while messages were startable, such as %v, which was "+
 			"published %v ago and is %s", w.ID, rounded(idle), example, rounded(now-example.publishedAt),
 			whereabouts(example))

@@ -97,6 +97,7 @@ func (g *Generator) subscriptionSettings() model.SubscriptionSettings {
 		ExpireWhenUnusedIn: optional(g, "expiry", day, model.NeverExpires)}
 	if s.MaxAttempts != 0 {
 		s.DeadLetterTopic = DeadLetterTopic
+		s.CircuitBreaker = model.Off // see Control
 	}
 	if g.option("filter") {
 		e := g.expression(g.rand.IntN(3))

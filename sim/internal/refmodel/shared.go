@@ -77,35 +77,25 @@ func atByteLimit(q *call.Pull, bytes uint64) bool {
 	return q.Detached != nil && q.Detached.MaxInFlightBytes != 0 && bytes >= q.Detached.MaxInFlightBytes
 }
 
-// failingAfter is the number of nacked messages from which a member's retries may go only to others.
-const failingAfter = 3
-
 func (s *step) readyShared(d *sub, m *member, q *call.Pull, certainly bool) time.Duration {
 	if d.room(m.session, q) <= 0 || atByteLimit(q, s.heldBytes(d, m, certainly)) {
 		return never
 	}
 	first, suspects, skips := never, false, time.Duration(0)
-	// Beside other members, one may be passed over for retries, and for more messages of the keys that it holds.
+	// Beside other members, one may be passed over for more messages of the keys that it holds.
 	mayYield := certainly && len(d.members) > 1
-	mayYieldRetries := mayYield && m.nacked == failingAfter
-	// After a nack or a failover, last attempts may wait for a member that has shown that it works.
-	mayYieldLast := (mayYield && d.doubtsMembers) || (certainly && (d.inherited != 0 || m.nacked == failingAfter))
-	yields := func(x *message) bool {
-		isLast := x.attempts+1 == d.settings.MaxAttempts
-		return x.attempts > 0 && (mayYieldRetries || (mayYieldLast && isLast))
-	}
 	d.each(func(p, offset int, x *message) {
 		suspects = suspects || d.suspect(x)
 		at, deliverable := s.availability(d, p, offset, certainly)
 		if !deliverable && x.attempts == 0 {
 			skips = max(skips, at)
 		}
-		if !deliverable || x.holder != 0 || yields(x) {
+		if !deliverable || x.holder != 0 {
 			return
 		}
 		for _, o := range s.earlier(d, p, offset) {
 			earlier := &d.partitions[p].messages[o]
-			if (mayYield && earlier.holder != 0) || yields(earlier) {
+			if mayYield && earlier.holder != 0 {
 				return
 			}
 			after, blocks := s.availability(d, p, o, certainly)
@@ -231,13 +221,14 @@ func (d *sub) current(generation model.Generation, named positions) (offsets []i
 
 func (s *step) nackShared(d *sub, q *call.Nack, named positions) []any {
 	offsets, outcomes := d.current(q.Generation, named)
-	for i := 0; !q.Unsent && i < len(offsets); i++ {
-		holder := d.partitions[named.partition].messages[offsets[i]].holder
-		if m := find(d.members, func(m *member) bool { return m.session == holder }); m != nil {
-			m.nacked = min(m.nacked+1, failingAfter)
-			d.doubtsMembers = true
+	for _, offset := range offsets {
+		if !q.Unsent {
+			s.failAttempt(d, named.partition, offset, nackFailure(q), true, q.Delay)
+		} else if q.Error != "" { // it backs off without using an attempt
+			part := &d.partitions[named.partition]
+			part.returned++
+			part.messages[offset].notBefore = Window{s.now.From, s.now.To + call.MaxUnavailableDelay}
 		}
-		s.failAttempt(d, named.partition, offsets[i], nackFailure(q), true, q.Delay)
 	}
 	s.release(d, named.partition, offsets)
 	return outcomes

@@ -82,8 +82,6 @@ type sub struct {
 	sessions int    // the number of the latest one
 	delivery uint64 // the latest delivery ID
 	unknown  bool   // the state of its messages is
-	// doubtsMembers says that a shared subscription's coordinator has seen a nack, or has inherited a failed message.
-	doubtsMembers bool
 
 	uneven     time.Duration // shares have been uneven or incomplete since this time at the earliest; else never
 	reassigned time.Duration // the members or coordinator last changed by then
@@ -153,7 +151,6 @@ type member struct {
 	started  model.Wall
 	heard    Window
 	progress Window // when it last acked or nacked, or began to hold messages
-	nacked   int    // of its leases in shared mode, up to failingAfter
 
 	sequence uint64 // of its latest numbered pull
 	unsure   bool   // sequence or what follows is unknown

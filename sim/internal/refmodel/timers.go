@@ -178,9 +178,6 @@ func (s *step) failover() {
 			d.inherited = s.now.To
 		}
 		d.each(func(_, _ int, m *message) {
-			if d.shared() && m.attempts > 0 {
-				d.doubtsMembers = true
-			}
 			if !d.shared() {
 				m.lease = lease{}
 			} else if m.holder != 0 {

@@ -38,7 +38,8 @@ func (s *scenario) planWork(c *command) {
 		KeyOrdered: c.choice("key_ordered", "false", "true") == "true", Attempts: uint32(c.num("attempts", 0)),
 		MemberLimit: uint32(c.num("member_limit", 0)), Limit: uint32(c.num("limit", 0)),
 		Workers: int(c.num("workers", 0)), Consumers: int(c.num("consumers", 0)), Seekers: int(c.num("seekers", 0)),
-		Poison: c.num("poison", 0), Lease: c.duration("lease", 0)})
+		Poison: c.num("poison", 0), Lease: c.duration("lease", 0), Outage: c.duration("outage", 0),
+		WithoutBreaker: c.choice("without_breaker", "false", "true") == "true"})
 }
 
 // strike KIND [NODE [PEER]] at= [for=] and what the kind needs

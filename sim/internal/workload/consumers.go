@@ -181,7 +181,7 @@ func (c *consumer) take() {
 // finish is done with a message, or gives it back; what is left in the end is drained.
 func (c *consumer) finish(d *session.Delivery) (processed bool) {
 	switch {
-	case !c.run.healed && c.work.Poisons(d.Partition, d.Offset):
+	case !c.run.healed && c.run.fails(c.work, call.PartitionOffset{Partition: d.Partition, Offset: d.Offset}):
 		c.session.Nack(c.now(), *d, 0)
 	case c.work != nil && !c.run.healed && c.rand.IntN(8) == 0:
 		c.session.Nack(c.now(), *d, random.Pick(c.rand, 0, 300*time.Millisecond))

@@ -17,7 +17,7 @@ const (
 	pushKeepsAttempts = "an endpoint's outage uses no attempt"
 	pushIsBounded     = "push limits its requests"
 
-	probePushPaused  = "push probes a failing endpoint"
+	probePushPaused  = "push waits for a failing endpoint"
 	probePushResumed = "push resumes"
 )
 
@@ -43,7 +43,6 @@ type endpoint struct {
 	latency  time.Duration
 	messages map[call.PartitionOffset]*postedMessage
 	latest   map[partitionKey]model.Offset // the highest offset posted
-	accepts  int
 
 	throttles *random.Stream // decides on responses with Retry-After
 }
@@ -57,9 +56,6 @@ type postedMessage struct {
 	accepted bool
 	faults   int  // requests that failed because of the message
 	blamable bool // a failure may have used an attempt
-	// ambiguous is set after a failure of that kind, and acceptsBefore is endpoint.accepts at the first one.
-	ambiguous     bool
-	acceptsBefore int
 }
 
 // senderState is what the endpoint knows of one worker.
@@ -134,7 +130,8 @@ func (e *endpoint) post(from *senderState, m *push.Message, timeout time.Duratio
 		e.record(from, state, result)
 		from.retryAt = max(from.retryAt, e.run.World.Loop.Now+retryAfter)
 		broken := result == push.Ambiguous && delay < timeout && m.Offset%2 == 1
-		done(push.Outcome{Result: result, Error: "simulated failure", Broken: broken, RetryAfter: retryAfter})
+		done(push.Outcome{Result: result, Error: "simulated failure", Broken: broken, RetryAfter: retryAfter,
+			Unreachable: result == push.Unavailable && retryAfter == 0})
 	})
 }
 
@@ -146,15 +143,9 @@ func (e *endpoint) record(from *senderState, m *postedMessage, result push.Resul
 	if from.unavailable >= 3 && result == push.Accepted {
 		e.run.probe(probePushResumed)
 	}
-	switch from.unavailable = 0; {
-	case result == push.Accepted:
-		m.accepted = true
-		e.accepts++
-	case result == push.Rejected, m.ambiguous && e.accepts > m.acceptsBefore:
-		m.blamable = true
-	case !m.ambiguous:
-		m.ambiguous, m.acceptsBefore = true, e.accepts
-	}
+	from.unavailable = 0
+	m.accepted = m.accepted || result == push.Accepted
+	m.blamable = m.blamable || result != push.Accepted
 }
 
 func (e *endpoint) checkRequest(from *senderState, m *push.Message, key partitionKey) {

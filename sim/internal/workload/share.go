@@ -58,8 +58,8 @@ func drawSharePlan(s *random.Stream, kind int) sharePlan {
 	p := sharePlan{kind: kind, attempts: random.Pick[uint32](s, leastAttempts, 3, 5), hasWorker: s.IntN(4) == 0,
 		reconfigures: s.IntN(3) == 0, seeks: s.IntN(5) == 0}
 	p.hasDeadLetters = kind == config.ShareDeadLetters || (!p.isAutomatic() && s.IntN(3) > 0)
-	p.hasBreaker = !p.isAutomatic() && s.IntN(4) == 0
-	p.hasWorker = p.hasWorker && !p.reconfigures && !p.hasBreaker // see hideAttempts
+	p.hasBreaker = !p.isAutomatic() && s.IntN(2) == 0
+	p.hasWorker = p.hasWorker && !p.reconfigures // see hideAttempts
 	if p.reconfigures {
 		p.attempts = leastAttempts // the history has one limit, which must hold for every message that is given up
 	}
@@ -161,6 +161,7 @@ func (g *shareLoad) operatorsSubscription() *call.CreateSubscriptionCall {
 	if g.hasDeadLetters {
 		s.MaxAttempts, s.DeadLetterTopic = g.attempts, g.deadLetters
 	}
+	s.CircuitBreaker = model.Off
 	if g.hasBreaker {
 		s.CircuitBreaker = model.On
 	}

@@ -67,14 +67,13 @@ func (c *shareChecker) violate(invariant, format string, args ...any) {
 	}
 }
 
-// hideAttempts removes the delivery counts that the history cannot judge. It knows no circuit breaker, and only the
-// lowest of the limits that a group sets. checkDeliveryCounts still bounds those counts from above.
+// hideAttempts removes the delivery counts that the history cannot judge. It knows only the lowest of the limits that
+// a group sets. checkDeliveryCounts still bounds those counts from above.
 func (c *shareChecker) hideAttempts(pull *checker.Pull) {
-	g, w := c.group, c.group.run.World
+	g := c.group
 	for i := range pull.Messages {
 		m := &pull.Messages[i]
-		exceedsLowestLimit := g.reconfigures && m.Attempt > g.attempts
-		if exceedsLowestLimit || w.Excused(world.BreakerSavesAttempts, g.hasBreaker && w.Invariants.HasExcusedFailure) {
+		if exceedsLowestLimit := g.reconfigures && m.Attempt > g.attempts; exceedsLowestLimit {
 			m.Attempt = 0
 		}
 	}

@@ -29,6 +29,13 @@ func (r *Runner) work(ref string) *config.WorkOptions {
 	return nil
 }
 
+// fails reports whether handling a message fails now. w may be nil.
+func (r *Runner) fails(w *config.WorkOptions, at call.PartitionOffset) bool {
+	// Two thirds of the time are outages, so that one can follow another while failed messages are left.
+	isOutage := w != nil && w.Outage > 0 && r.World.Loop.Now%(w.Outage*3/2) < w.Outage
+	return isOutage || w.Poisons(at.Partition, at.Offset)
+}
+
 // workSetup makes the subscriptions, and a topic each for its dead letters.
 func (r *Runner) workSetup() (qs []call.Client) {
 	for i := range r.World.Opts.Work {
@@ -37,6 +44,9 @@ func (r *Runner) workSetup() (qs []call.Client) {
 		s := model.SubscriptionSettings{SessionTimeout: lease, AckDeadline: lease,
 			KeyOrdered: w.KeyOrdered, MaxInFlightMember: w.MemberLimit, MaxInFlight: w.Limit, MaxAttempts: w.Attempts,
 			MinBackoff: 20 * time.Millisecond, MaxBackoff: time.Second}
+		if w.WithoutBreaker {
+			s.CircuitBreaker = model.Off
+		}
 		if w.Shared {
 			s.Mode = model.ModeShared
 		}
@@ -275,7 +285,7 @@ func (c *worker) ack() {
 	q := &call.Ack{Subscription: c.ref, Member: m.member, Generation: m.generation}
 	c.held = slices.DeleteFunc(c.held, func(h heldMessage) bool {
 		same := h.member == m.member && h.generation == m.generation && (all || h.at == m.at)
-		if same && !c.options.Poisons(h.at.Partition, h.at.Offset) && !slices.Contains(q.Offsets, h.at) {
+		if same && !c.run.fails(c.options, h.at) && !slices.Contains(q.Offsets, h.at) {
 			q.Offsets = append(q.Offsets, h.at)
 			return c.rand.IntN(8) > 0 // at times it comes twice
 		}
@@ -328,7 +338,7 @@ func (c *worker) nack() {
 		return
 	}
 	for _, h := range c.held {
-		if c.options.Poisons(h.at.Partition, h.at.Offset) {
+		if c.run.fails(c.options, h.at) {
 			m = h
 		}
 	}

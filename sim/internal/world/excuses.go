@@ -30,8 +30,6 @@ var (
 		"`tapedeck topic get` warns for a day or until the leader changes"}
 	OverloadDelaysFailover = Excuse{"failover time, right after an overload", "operations/networking.md",
 		"a failover can take up to 10 s longer"}
-	BreakerSavesAttempts = Excuse{"lower bound on a share group's delivery counts: a circuit breaker has opened",
-		"guides/failing-consumers.md", "While it is open, failures use no attempts."}
 	directoriesSetBack = Excuse{"history of chunks, retention and transfers: all directories were set back",
 		"operations/backup.md", "The older directories may refer to objects that the cluster has deleted since."}
 	restoreLacksObjects = Excuse{"chunks outlive their references: a restore from a damaged backup",
@@ -44,8 +42,6 @@ var (
 		"reference/storage.md", "It cannot if an indexed object is missing"}
 	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out",
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
-	HungClientNacks = Excuse{"a good message is not dead-lettered: a stopping Pub/Sub client with a hung call nacks it",
-		"guides/dead-letters.md", "A message uses one attempt when the member nacks it"}
 	LeasesAreThrottled = Excuse{"failover time: the limit on uncommitted data is below 1 KiB", "reference/errors.md",
 		"A queue limit, memory limit or [quota](../operations/permissions.md#quotas) was reached"}
 	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/scheduled.md",
@@ -54,8 +50,8 @@ var (
 	// excuses lists them all.
 	excuses = []Excuse{unsupportedClocks, startedWithWrongClocks, deletionByAgePauses, delayShifts, RestoreWarnsOfClocks,
 		MemberWithoutHandover, LeaderNamedInIsolation, deletionWarningLasts, OverloadDelaysFailover,
-		BreakerSavesAttempts, directoriesSetBack, restoreLacksObjects, recoveryLosesChunks, SpaceRunsOutInPublish,
-		PageStaysLost, HeartbeatArrivesLate, HungClientNacks, LeasesAreThrottled, PastTimeMeansNow}
+		directoriesSetBack, restoreLacksObjects, recoveryLosesChunks, SpaceRunsOutInPublish,
+		PageStaysLost, HeartbeatArrivesLate, LeasesAreThrottled, PastTimeMeansNow}
 )
 
 // Excused returns applies, and records the excuse if that is true.

@@ -56,8 +56,7 @@ type Invariants struct {
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
-	// HasExcusedFailure says that a pause or a circuit breaker has kept a failure from using an attempt.
-	HasExcusedFailure bool
+	breakers   breakerChecks
 }
 
 type appliedSubscription struct {
@@ -118,7 +117,8 @@ func newInvariants(w *World) *Invariants {
 	return &Invariants{w: w, window: uint64(limits.WindowEntries), recent: limits.RecentBytes,
 		stepBytes: limits.StepBytes, maxBytes: map[[2]string]uint32{},
 		watch: checker.NewInvariants(), leaders: map[leadership]bool{}, subscriptions: map[string]appliedSubscription{},
-		ends: map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
+		breakers: breakerChecks{},
+		ends:     map[logOf]logEnd{}, Limits: map[string]OutLimits{}, retention: retention{},
 		powerLoss: newPowerLossChecks(w.Opts.Seed), compaction: newCompactionChecks(), losses: newLossChecks(w),
 		transfers: map[model.GroupID]transferProgress{},
 		histories: map[model.GroupID]uint64{},
@@ -195,6 +195,9 @@ func (v *Invariants) replica(n *Node, r *replica.Replica) {
 	}
 	if view.Role == raft.StateLeader {
 		v.leader(n, r, &look.view)
+		if m, isCoordinator := view.Machine.(*subscription.Machine); isCoordinator {
+			v.breakers.observeSuccesses(&view, m)
+		}
 	}
 	if view.Applied != look.applied {
 		look.applied = view.Applied
@@ -334,6 +337,7 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 			v.w.KeyHashes[t.Name] = t.KeyHash
 		}
 		v.losses.observeCatalog(m.Catalog())
+		v.breakers.observeCatalog(m.Catalog())
 		v.compaction.observeCatalog(m.Catalog(), view.Applied)
 	case *partition.Machine:
 		v.retention.check(n, view.Group, view.Applied, m)
@@ -347,9 +351,11 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 		if v.w.OnCoordinator != nil {
 			v.w.OnCoordinator(view, m.Groups())
 		}
-		v.HasExcusedFailure = v.HasExcusedFailure || m.ExcusedFailures() > 0
 		m.Each(func(id model.SubscriptionID, s subscription.View) {
 			v.noteSubscription(id, view.Applied, &s)
+			if !v.losses.isOff {
+				v.breakers[id].observe(v.w, view.Applied, &s)
+			}
 			if s.Shared {
 				v.holding(n, &s, v.Limits[s.Ref])
 			}

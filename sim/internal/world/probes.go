@@ -12,7 +12,7 @@ import (
 var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
-	"push probes a failing endpoint", "push resumes", "kafka batch acknowledged",
+	"push waits for a failing endpoint", "push resumes", probeBreakerOpen, "kafka batch acknowledged",
 	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"tail got a message", "subscriber reconnects with leases", "exactly-once ack refused",
 	"exactly-once nack or extension after its own ack or nack", "seek while a subscriber holds keys",

@@ -95,8 +95,9 @@ func (s *shareSequence) startGroup() {
 	s.produce()
 	if s.uniform(2) == 1 {
 		s.deliveryLimit = oneOf[int16](s, 2, 10)
-		s.setConfig("share.delivery.count.limit", fmt.Sprint(s.deliveryLimit))
 	}
+	// Without a limit of its own, a group on Tapedeck has none, and backs off.
+	s.setConfig("share.delivery.count.limit", fmt.Sprint(s.deliveryLimit))
 	start := len(s.records)
 	switch s.uniform(4) {
 	case 0, 1:

@@ -121,14 +121,14 @@ func TestShareGroupFromJoinToDiscard(t *testing.T) {
 	slices.Sort(got)
 	equal(t, "the released record and the gap", fmt.Sprint(got), "[b#2 d#1]")
 	equal(t, "accepting the gap", b.acknowledge(4, accept), 0)
-	for delivery := 3; delivery <= 5; delivery++ {
+	for delivery := 3; delivery <= 6; delivery++ { // Kafka would stop at five
 		b.acknowledge(2, release)
 		equal(t, "a redelivery", b.acquire(longWait), fmt.Sprintf("b#%d", delivery))
 	}
-	b.acknowledge(2, release)
+	b.acknowledge(2, reject)
 	eventually(t, "two messages are discarded", func() bool { return c.shareSubscription().GetDiscarded() == 2 })
 	s := c.shareSubscription()
-	equal(t, "the setting", s.GetDiscardsMessages(), true)
+	equal(t, "the limit", s.GetMaxDeliveryAttempts(), 0)
 	equal(t, "the lag, which is in the other partition", s.GetLag(), 1)
 	equal(t, "the diagnosis", s.GetDiagnosis().GetCause(), tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_DISCARDING)
 	listed := must(c.native.ListGroups(t.Context(), &tapedeckv1.ListGroupsRequest{})).GetGroups()[0]

@@ -196,32 +196,39 @@ func (in *incident) expectDrained(mostDeadLetters uint64) {
 func TestEndpointOutageIsDiagnosedAsFailing(t *testing.T) {
 	inVirtualTime(t, func(in *incident) {
 		in.createNative(&tapedeckv1.CreateSubscriptionRequest{MaxDeliveryAttempts: 2, DeadLetterTopic: "shop.dead"})
-		for _, status := range []int{http.StatusTooManyRequests, http.StatusBadGateway} {
+		for _, outage := range []struct {
+			status      int
+			state       tapedeckv1.PushState
+			deadLetters uint64
+		}{
+			{http.StatusTooManyRequests, tapedeckv1.PushState_PUSH_STATE_FAILING, 0},
+			{http.StatusBadGateway, tapedeckv1.PushState_PUSH_STATE_PAUSED, call.BreakerBudget},
+		} {
+			status := outage.status
 			in.answer(status)
-			in.publish(1)
+			in.publish(20)
 			for range 8 {
 				time.Sleep(11 * time.Second)
-				d := in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING, tapedeckv1.PushState_PUSH_STATE_PAUSED).
-					GetDiagnosis()
-				if want := fmt.Sprintf("HTTP %d %s", status, http.StatusText(status)); d.GetLastError() != want {
+				d := in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING, outage.state).GetDiagnosis()
+				want := fmt.Sprintf("HTTP %d %s", status, http.StatusText(status))
+				if !strings.HasPrefix(d.GetLastError(), want) {
 					in.t.Errorf("the diagnosis is %v, want the error %q", d, want)
 				}
 			}
 			in.answer(http.StatusOK)
-			time.Sleep(11 * time.Second)
-			in.expectDrained(0)
+			time.Sleep(time.Minute)
+			in.expectDrained(outage.deadLetters)
 		}
 	})
 }
 
 func TestCircuitBreakerSavesMessagesFromRejections(t *testing.T) {
 	inVirtualTime(t, func(in *incident) {
-		in.createNative(&tapedeckv1.CreateSubscriptionRequest{MaxDeliveryAttempts: 5, DeadLetterTopic: "shop.dead",
-			CircuitBreaker: true})
+		in.createNative(&tapedeckv1.CreateSubscriptionRequest{MaxDeliveryAttempts: 5, DeadLetterTopic: "shop.dead"})
 		in.answer(http.StatusInternalServerError)
 		in.publish(100)
 		in.watch(10 * time.Second)
-		if posts, pulls := in.watch(time.Minute); len(posts) == 0 || len(posts) > 5*60 || pulls > 60 {
+		if posts, pulls := in.watch(time.Minute); len(posts) == 0 || len(posts) > 61 || pulls > 3*60 {
 			in.t.Errorf("%d requests and %d pulls in a minute with an open breaker", len(posts), pulls)
 		}
 		s := in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING, tapedeckv1.PushState_PUSH_STATE_PAUSED)
@@ -230,7 +237,7 @@ func TestCircuitBreakerSavesMessagesFromRejections(t *testing.T) {
 			in.t.Errorf("the summary lacks the status, or quotes the URL: %s", text)
 		}
 		in.answer(http.StatusOK)
-		time.Sleep(20 * time.Second)
+		time.Sleep(time.Minute)
 		in.expectDrained(10)
 	})
 }

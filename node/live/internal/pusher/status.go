@@ -69,7 +69,7 @@ func (p *Pusher) describe(s *model.Subscription) (*tapedeckv1.PushStatus, push.S
 	case began.IsZero():
 		out.State, out.Reason = tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED, "the worker is starting"
 	case status.Paused:
-		out.State, out.NextProbeTime = tapedeckv1.PushState_PUSH_STATE_PAUSED, at(status.ProbeAt)
+		out.State, out.NextProbeTime = tapedeckv1.PushState_PUSH_STATE_PAUSED, at(status.NextRequest)
 	case status.Failing:
 		out.State = tapedeckv1.PushState_PUSH_STATE_FAILING
 	default:

@@ -103,7 +103,7 @@ func (s *webhookSender) Send(ctx context.Context, m *push.Message) push.Outcome 
 	case ctx.Err() != nil:
 		return push.Outcome{Result: push.Unavailable, Error: "the worker stopped during the request"}
 	case !connected.Load():
-		return push.Outcome{Result: push.Unavailable, Error: s.describeConnectError(err)}
+		return push.Outcome{Result: push.Unavailable, Unreachable: true, Error: s.describeConnectError(err)}
 	case limited.Err() != nil:
 		return push.Outcome{Result: push.Ambiguous, Error: fmt.Sprintf("no response within %v", s.cfg.Timeout)}
 	}
@@ -131,9 +131,16 @@ func (s *webhookSender) request(m *push.Message) *http.Request {
 	}
 	req := &http.Request{Method: http.MethodPost, URL: s.url, Header: header, ContentLength: int64(len(body)),
 		Body: http.NoBody}
+	// The transport repeats a failed POST that has such a header, and hides the failure. It looks only for the
+	// canonical names.
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values, isSet := header[name]; isSet {
+			delete(header, name)
+			header[strings.ToLower(name)] = values
+		}
+	}
 	if len(body) > 0 {
-		// With GetBody, the transport repeats a POST of which it has written nothing. With an Idempotency-Key
-		// header it would repeat others too, and hide the failure of the first request.
+		// With GetBody, the transport repeats a POST of which it has written nothing.
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 		req.Body = io.NopCloser(bytes.NewReader(body))
 	}
@@ -161,14 +168,17 @@ func (s *webhookSender) classify(resp *http.Response) push.Outcome {
 	if code >= http.StatusOK { // the body of a protocol switch has no timeout
 		body, _ = io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes)) // the status alone decides
 	}
-	o := push.Outcome{Result: resultOf(code)}
-	if o.Result == push.Accepted {
-		return o
+	if code/100 == 2 {
+		return push.Outcome{Result: push.Accepted}
 	}
+	o := push.Outcome{Result: push.Rejected}
 	o.Error = fmt.Sprintf("HTTP %d %s", code, cmp.Or(http.StatusText(code), "(unknown status)"))
 	o.Detail = s.scrubber.clean(string(body))
 	if code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable {
 		o.RetryAfter = retryAfter(resp.Header)
+	}
+	if code == http.StatusTooManyRequests || o.RetryAfter > 0 {
+		o.Result = push.Unavailable
 	}
 	return o
 }
@@ -190,23 +200,4 @@ func retryAfter(header http.Header) time.Duration {
 		now = time.Now()
 	}
 	return max(0, until.Sub(now))
-}
-
-func resultOf(status int) push.Result {
-	switch status {
-	case http.StatusTooManyRequests:
-		return push.Unavailable
-	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
-		http.StatusRequestTimeout, http.StatusGone:
-		return push.Ambiguous
-	case http.StatusInternalServerError:
-		return push.Rejected
-	}
-	switch status / 100 {
-	case 2:
-		return push.Accepted
-	case 4:
-		return push.Rejected
-	}
-	return push.Ambiguous
 }

@@ -75,6 +75,25 @@ func TestARequestIsNotRepeatedWhenItsConnectionBreaks(t *testing.T) {
 	}
 }
 
+func TestAnIdempotencyKeyArrivesInOneRequest(t *testing.T) {
+	for _, name := range []string{"Idempotency-Key", "x-idempotency-key"} {
+		var requests atomic.Int32
+		s := newSender(t, model.PushPubSubMetadata, time.Minute, func(_ http.ResponseWriter, r *http.Request) {
+			if r.Header.Get(name) != "7" {
+				t.Errorf("the headers are %v", r.Header)
+			}
+			if requests.Add(1) == 2 {
+				panic(http.ErrAbortHandler)
+			}
+		})
+		m := &push.Message{Message: batch.Message{Attributes: []batch.Attribute{{Name: name, Value: "7"}}}}
+		s.Send(t.Context(), m)
+		if o := s.Send(t.Context(), m); !o.Broken || requests.Load() != 2 {
+			t.Errorf("%s: %d requests for two posts, and the outcome %+v", name, requests.Load(), o)
+		}
+	}
+}
+
 func TestAnIsolatedMessageGetsANewConnection(t *testing.T) {
 	clients := make(chan string, 3)
 	s := newSender(t, model.PushRaw, time.Minute, func(_ http.ResponseWriter, r *http.Request) {
@@ -90,9 +109,8 @@ func TestAnIsolatedMessageGetsANewConnection(t *testing.T) {
 
 func TestStatusDecidesTheResult(t *testing.T) {
 	t.Setenv("HTTP_PROXY", "http://proxy.test:1")
-	for status, want := range map[int]push.Result{200: push.Accepted, 204: push.Accepted, 307: push.Ambiguous,
-		400: push.Rejected, 401: push.Ambiguous, 404: push.Ambiguous, 429: push.Unavailable, 500: push.Rejected,
-		503: push.Ambiguous} {
+	for status, want := range map[int]push.Result{200: push.Accepted, 204: push.Accepted, 307: push.Rejected,
+		400: push.Rejected, 404: push.Rejected, 429: push.Unavailable, 500: push.Rejected, 503: push.Unavailable} {
 		o := send(t, model.PushRaw, time.Minute, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/moved" {
 				t.Error("a redirect was followed")

@@ -287,8 +287,13 @@ func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.Crea
 	if source := req.GetPushSource(); source != "" {
 		c.Options = new(pushSourceOptions(source))
 	}
-	if req.GetCircuitBreaker() {
+	switch {
+	case req.GetCircuitBreaker() && req.GetDisableCircuitBreaker():
+		return nil, model.Invalid("disable_circuit_breaker", "cannot be used with circuit_breaker")
+	case req.GetCircuitBreaker():
 		s.CircuitBreaker = model.On
+	case req.GetDisableCircuitBreaker():
+		s.CircuitBreaker = model.Off
 	}
 	err := durations(
 		durationField{"ack_deadline", req.GetAckDeadline(), &s.AckDeadline},

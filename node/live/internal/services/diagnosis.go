@@ -49,10 +49,10 @@ func fromBreaker(b call.BreakerStatus) *tapedeckv1.BreakerStatus {
 	if b.State == call.BreakerOff {
 		return nil
 	}
-	out := &tapedeckv1.BreakerStatus{State: tapedeckv1.BreakerState(b.State), DeadLettersLeft: b.BudgetLeft}
+	out := &tapedeckv1.BreakerStatus{State: tapedeckv1.BreakerState_BREAKER_STATE_CLOSED, DeadLettersLeft: b.BudgetLeft}
 	if b.State == call.BreakerOpen {
+		out.State = tapedeckv1.BreakerState_BREAKER_STATE_OPEN
 		out.OpenFor = durationpb.New(b.OpenFor)
-		out.NextProbeIn = durationpb.New(b.ProbeIn)
 	}
 	return out
 }

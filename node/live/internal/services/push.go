@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
@@ -96,13 +94,12 @@ func (d *Dispatcher) describePush(
 		// Its reason outlasts a pause.
 		out.Diagnosis = fromDiagnosis(diagnosis.WithPush(r, status.GetReason()))
 	case health.Pause.Paused:
-		// PUSH_STATE_PAUSED would mean that the endpoint is down and gets probes.
+		// PUSH_STATE_PAUSED would mean that the endpoint is down.
 		status.State = tapedeckv1.PushState_PUSH_STATE_BLOCKED
 		status.Reason = "the subscription is paused"
 		status.NextProbeTime = nil
 	case isDelivering && hasBacklog && health.Breaker.State == call.BreakerOpen:
 		status.State = tapedeckv1.PushState_PUSH_STATE_PAUSED
-		status.NextProbeTime = timestamppb.New(time.Now().Add(health.Breaker.ProbeIn))
 	}
 	out.PushStatus = status
 }

@@ -16,7 +16,6 @@ GROUP = {
     "consumer.heartbeat.interval.ms": "1000",
     "share.record.lock.duration.ms": "6000",
     "share.auto.offset.reset": "earliest",
-    "share.delivery.count.limit": "10",  # faults use up attempts, and the group then drops the record
 }
 
 

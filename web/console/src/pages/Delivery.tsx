@@ -127,8 +127,7 @@ function SkipDialog({ state }: Props) {
 
 const breakerStates: Partial<Record<BreakerState, [Tone, label: string, meaning: string]>> = {
   [BreakerState.CLOSED]: ["plain", "Closed", "Failures use attempts"],
-  [BreakerState.OPEN]: ["bad", "Open", "Only probes are delivered, and failures use no attempts"],
-  [BreakerState.RECOVERING]: ["info", "Recovering", "A probe has succeeded, and the delivery rate rises"],
+  [BreakerState.OPEN]: ["bad", "Open", "Retries are slow, and use no attempts until a message succeeds"],
 };
 
 export function BreakerCard({ state, breaker }: Props & { breaker: BreakerStatus }) {
@@ -139,7 +138,6 @@ export function BreakerCard({ state, breaker }: Props & { breaker: BreakerStatus
         items={{
           State: <Badge tone={tone}>{label}</Badge>,
           ...(breaker.openFor && { "Open for": duration(breaker.openFor) }),
-          ...(breaker.nextProbeIn && !state.pause && { "Next probe in": duration(breaker.nextProbeIn) }),
           ...(state.deadLetterTopic && {
             "Dead-letter budget": `${count(breaker.deadLettersLeft)} until a message succeeds`,
           }),

@@ -25,7 +25,7 @@ export const totalLag = ({ partitions, lag }: GetSubscriptionResponse) =>
 export const hasFilter = ({ filter }: { filter?: string }) => !!filter && filter !== "true";
 
 export const defaultStuckAfter = durationFromMs(300_000);
-export const breakerHint = "Uses no attempts while every message fails";
+export const breakerHint = "Allows ten dead letters per outage";
 export const pubsubNameHint = "projects/PROJECT/subscriptions/ID";
 export const shareGroupHint = "Its consumers read this subscription";
 export const stuckAfterHint = "Work that stops for longer is an alarm";
@@ -138,6 +138,7 @@ function CreateSubscription({ topic }: { topic?: string }) {
       maxDeliveryAttempts: Number(field("attempts")),
       push: pushUrl ? { url: pushUrl, signingSecret: field("secret") } : undefined,
       circuitBreaker: field("breaker") === "on",
+      disableCircuitBreaker: field("breaker") === "off",
       stuckAfter: stuckAfter ? parseField("Stuck after", stuckAfter, parseDuration) : undefined,
       maxBacklogWait: backlogWait ? parseField("Maximum backlog wait", backlogWait, parseDuration) : undefined,
       pubsubName: field("pubsubName").trim(),
@@ -202,9 +203,9 @@ function CreateSubscription({ topic }: { topic?: string }) {
       </div>
       <div className="columns">
         <Field label="Circuit breaker" hint={breakerHint}>
-          <select name="breaker">
-            <option>off</option>
+          <select name="breaker" disabled={!deadLetterTopic}>
             <option>on</option>
+            <option>off</option>
           </select>
         </Field>
         <Field label="Stuck after" hint={stuckAfterHint}>

@@ -1214,9 +1214,9 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
   reject: boolean;
 
   /**
-   * In shared mode, says that no handler has seen the messages. They are redelivered at once and use
-   * no attempt. Set it only if the member's assignment has accepts_unstarted, because it has no effect
-   * in ordered mode.
+   * In shared mode, says that no handler has seen the messages. They use no attempt, and unless error
+   * is set they are redelivered at once. Set it only if the member's assignment has accepts_unstarted,
+   * because it has no effect in ordered mode.
    *
    * @generated from field: bool unstarted = 9;
    */

@@ -364,7 +364,7 @@ export enum PushState {
   FAILING = 2,
 
   /**
-   * The endpoint is down, and gets one request at a time until it responds.
+   * The endpoint takes no connections or has asked for a pause, or the circuit breaker is open.
    *
    * @generated from enum value: PUSH_STATE_PAUSED = 3;
    */

@@ -139,7 +139,7 @@ func TestLinks(t *testing.T) {
 }
 
 func TestChangelogIsShort(t *testing.T) {
-	const maxBytes = 17_000
+	const maxBytes = 13_000
 	info, err := os.Stat(filepath.Join(loaded(t).Root, "CHANGELOG.md"))
 	if err != nil {
 		t.Fatal(err)

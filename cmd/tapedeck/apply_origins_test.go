@@ -57,6 +57,8 @@ func TestApplyRevokesWhatItsFilesHaveGranted(t *testing.T) {
 	s.ok("", applyB)
 
 	applyA := a.write("a.yaml", topic, "rules:", consumeRule("ann", "a.orders"))
+	s.fails(applyA, "rule audit consume a.orders", "b.yaml", "--keep-undeclared")
+	applyA += " --keep-undeclared"
 	if out, code := s.run("", strings.Fields(applyA+" --dry-run")...); code != 3 {
 		t.Errorf("exit code %d after:\n%s", code, out)
 	}

@@ -19,6 +19,7 @@ type Files struct {
 	subscriptions map[string]declared[subscription]
 	rules         map[auth.Rule]source
 	quotas        map[string]declared[auth.Quota]
+	usedTopics    map[string]bool   // that are declared or subscribed to
 	principals    map[string]bool   // that a rule or a quota names
 	sections      map[string]source // where each first appears, even if it is empty
 	blank         []source          // the files without a section
@@ -47,6 +48,7 @@ func Load(paths []string, stdin io.Reader) (*Files, error) {
 		subscriptions: map[string]declared[subscription]{},
 		rules:         map[auth.Rule]source{},
 		quotas:        map[string]declared[auth.Quota]{},
+		usedTopics:    map[string]bool{},
 		principals:    map[string]bool{},
 		sections:      map[string]source{},
 		origins:       map[string]bool{},
@@ -201,6 +203,7 @@ func (l *loader) addTopic(d declared[topic]) {
 	if err := d.spec.validate(); err != nil {
 		l.found = append(l.found, topics.refusal(d.at, err))
 	}
+	l.usedTopics[d.spec.name] = true
 	addOnce(l, l.topics, topics.noun, d.spec.name, d)
 }
 
@@ -210,6 +213,7 @@ func (l *loader) addSubscription(d declared[subscription]) {
 	if err := d.spec.validate(); err != nil {
 		l.found = append(l.found, subscriptions.refusal(d.at, err))
 	}
+	l.usedTopics[d.spec.topic()] = true
 	addOnce(l, l.subscriptions, subscriptions.noun, d.spec.ref, d)
 }
 

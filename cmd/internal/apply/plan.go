@@ -128,8 +128,11 @@ type planner struct {
 	found problems
 	// ruleChanges has the change for each rule that is granted or revoked.
 	ruleChanges map[auth.Rule]*Change
-	// ownOrigins has the stored origins that stand for the files.
-	ownOrigins map[string]bool
+
+	// See verdict.go.
+	verdicts       map[string]verdict // by the name of the grant
+	hasOtherGrants map[string]bool    // the origins that keep a grant which the files lack
+	isNameKnown    bool               // a grant has Options.Name as its origin
 }
 
 // NewPlan compares the files with the cluster, and only reads. Its error lists the reasons why the cluster cannot be
@@ -141,7 +144,7 @@ func NewPlan(ctx context.Context, cl *client.Client, files *Files, options Optio
 	}
 	p := &planner{Plan: Plan{files: files, options: options}, have: have, ruleChanges: map[auth.Rule]*Change{}}
 	p.checkPruning()
-	p.findOwnOrigins()
+	p.judgeGrants()
 	p.planTopics()
 	p.planPolicy()
 	p.planSubscriptions()

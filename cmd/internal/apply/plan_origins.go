@@ -3,10 +3,12 @@ package apply
 import (
 	"context"
 	"slices"
+	"strings"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/auth"
+	"github.com/tapedeck/tapedeck/core/model"
 )
 
 // This file plans what follows from the origins of grants: it ends the grants that have left the files, and keeps
@@ -23,27 +25,32 @@ func (p *planner) originsToRecord(ofFiles ...string) []string {
 	return ofFiles
 }
 
-// pushOrigin returns what the cluster should store for a declared subscription.
-func (p *planner) pushOrigin(want *subscription) string {
-	if origins := p.originsToRecord(want.pushOrigin); want.Push.URL != "" && len(origins) > 0 {
-		return origins[0]
+// pushOrigins returns the stored origins of a push, oldest first. Its label has one on each line.
+func (s *subscription) pushOrigins() []string {
+	if s.Push.URL == "" {
+		return nil
 	}
-	return ""
+	return strings.FieldsFunc(s.pushOrigin, func(r rune) bool { return r == '\n' })
 }
 
-// hasDroppedRule reports whether only these files have granted a rule, and have stopped declaring it.
-func (p *planner) hasDroppedRule(r auth.Rule) bool {
-	_, isDeclared := p.files.rules[r]
-	origins := p.have.ruleOrigins[r]
-	isForeign := func(origin string) bool { return !p.ownOrigins[origin] }
-	return !isDeclared && len(origins) > 0 && !slices.ContainsFunc(origins, isForeign)
-}
-
-// hasDroppedPush reports whether these files have set up a push, and have stopped declaring its subscription.
-func (p *planner) hasDroppedPush(ref string) bool {
-	_, isDeclared := p.files.subscriptions[ref]
-	have := p.have.subscriptions[ref]
-	return !isDeclared && have.Push.URL != "" && p.ownOrigins[have.pushOrigin] && !p.prunesSubscription(ref)
+// pushOrigin returns the label that the cluster should store for a declared subscription.
+func (p *planner) pushOrigin(want *subscription) string {
+	wanted := p.originsToRecord(want.pushOrigin)
+	if want.Push.URL == "" || len(wanted) == 0 {
+		return ""
+	}
+	have := p.have.subscriptions[want.ref]
+	origins := slices.DeleteFunc(have.pushOrigins(), func(origin string) bool {
+		return origin != wanted[0] && (origin == noFileOrigin || p.replaces(origin))
+	})
+	if !slices.Contains(origins, wanted[0]) {
+		origins = append(origins, wanted[0])
+	}
+	// A full label forgets the oldest origins.
+	for len(origins) > 1 && len(strings.Join(origins, "\n")) > model.MaxLabelValueBytes {
+		origins = origins[1:]
+	}
+	return strings.Join(origins, "\n")
 }
 
 type runFunc = func(context.Context, *client.Client) (warnings []string, err error)
@@ -102,51 +109,42 @@ func (p *planner) recordRuleOrigins() {
 		if len(missing) > 0 {
 			p.addRecord(grants.noun, r.String(), grantRules, grantRule(r, missing))
 		}
-		isCurrent := func(origin string) bool { return !p.ownOrigins[origin] || slices.Contains(wanted, origin) }
-		if outdated := slices.DeleteFunc(slices.Clone(stored), isCurrent); len(outdated) > 0 {
+		v := p.verdicts[ruleName(r)]
+		if v.isKept && p.have.recordsOrigins {
+			p.addRecord(grants.noun, r.String(), grantRules, grantRule(r, nil))
+		}
+		outdated := v.withdrawn
+		if len(wanted) > 0 {
+			isCurrent := func(origin string) bool { return slices.Contains(wanted, origin) || !p.replaces(origin) }
+			outdated = slices.DeleteFunc(slices.Clone(stored), isCurrent)
+		}
+		if len(outdated) > 0 {
 			p.addRecord(grants.noun, r.String(), revokeRules, withdrawRule(r, outdated))
 		}
 	}
 }
 
-// checkRulesWithoutOrigin refuses to overlook a rule from before cluster version 8, which these files may have granted.
-func (p *planner) checkRulesWithoutOrigin() {
-	var unknown []string
-	for _, r := range p.have.rules {
-		_, isDeclared := p.files.rules[r]
-		switch {
-		case isDeclared || p.revokes(r) || len(p.have.ruleOrigins[r]) > 0 || auth.RefuseWildcard(r.Principal) != nil:
-		case !p.options.KeepUndeclared:
-			unknown = append(unknown, "rule "+r.String())
-		case p.have.recordsOrigins:
-			p.addRecord(grants.noun, r.String(), grantRules, grantRule(r, nil))
-		}
-	}
-	if len(unknown) > 0 {
-		p.found.addf(source{}, "cannot tell whether these files have granted the following, which are from before "+
-			"cluster version 8:\n%s\nremove those that should end with tapedeck acl revoke, and pass --keep-undeclared "+
-			"to keep the rest", indented(unknown))
-	}
-}
-
-// planPushOrigins stops the pushes that have left the files, and records the origins of the declared ones.
+// planPushOrigins stops the pushes that have left the files, and records the origins of the others.
 func (p *planner) planPushOrigins() {
 	for _, ref := range sortedKeys(p.have.subscriptions) {
 		have := p.have.subscriptions[ref]
 		want, isDeclared := p.files.subscriptions[ref]
-		_, isOnDeclaredTopic := p.files.topics[have.topic()]
-		hasNoOrigin := have.Push.URL != "" && have.pushOrigin == "" && have.creator == ""
+		v := p.verdicts[pushName(ref)]
+		label := have.pushOrigin
 		switch {
 		case isDeclared:
-			origin := p.pushOrigin(&want.spec)
-			if origin != have.pushOrigin && p.have.may(auth.Manage, ref) {
-				p.addRecord(subscriptions.noun, ref, changeSubscriptions,
-					updateSubscription(&tapedeckv1.UpdateSubscriptionRequest{Subscription: ref, PushSource: &origin}))
-			}
-		case p.hasDroppedPush(ref):
+			label = p.pushOrigin(&want.spec)
+		case v.ends:
 			p.stopPush(&have)
-		case hasNoOrigin && isOnDeclaredTopic && !p.prunesSubscription(ref):
-			p.Unmatched = append(p.Unmatched, "no file declares the push of "+ref+", which keeps posting")
+		case v.isKept && p.have.recordsOrigins:
+			label = noFileOrigin
+		case len(v.withdrawn) > 0:
+			isWithdrawn := func(origin string) bool { return slices.Contains(v.withdrawn, origin) }
+			label = strings.Join(slices.DeleteFunc(have.pushOrigins(), isWithdrawn), "\n")
+		}
+		if label != have.pushOrigin && p.have.may(auth.Manage, ref) {
+			p.addRecord(subscriptions.noun, ref, changeSubscriptions,
+				updateSubscription(&tapedeckv1.UpdateSubscriptionRequest{Subscription: ref, PushSource: &label}))
 		}
 	}
 }

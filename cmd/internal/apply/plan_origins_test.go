@@ -18,7 +18,7 @@ func TestARuleOfUnknownOriginFailsThePlan(t *testing.T) {
 				rules:          rules,
 				recordsOrigins: isUpgraded,
 			}}
-			p.findOwnOrigins()
+			p.judgeGrants()
 			p.planPolicy()
 			return p
 		}

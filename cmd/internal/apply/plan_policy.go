@@ -22,7 +22,6 @@ func (p *planner) planPolicy() {
 		p.grantRules()
 		p.revokeRules()
 		p.noteKeptRules()
-		p.checkRulesWithoutOrigin()
 	} else if p.options.RevokeUndeclared && !p.files.has(grants.section) {
 		p.found.addf(source{}, "--revoke-undeclared needs a file with the section rules")
 	} else if p.have.may(auth.Admin, "") {
@@ -112,7 +111,7 @@ func (p *planner) revokeRules() {
 			c.run = func(ctx context.Context, cl *client.Client) ([]string, error) {
 				return nil, cl.RevokePermission(ctx, ruleToAPI(r))
 			}
-		case p.hasDroppedRule(r):
+		case p.verdicts[ruleName(r)].ends:
 			c.run = withdrawRule(r, p.have.ruleOrigins[r])
 		default:
 			continue

@@ -128,7 +128,7 @@ func (p *planner) pushesAfterwards() (refs []string) {
 	}
 	for ref, have := range p.have.subscriptions {
 		_, isDeclared := p.files.subscriptions[ref]
-		if !isDeclared && have.Push.URL != "" && !p.prunesSubscription(ref) && !p.hasDroppedPush(ref) {
+		if !isDeclared && have.Push.URL != "" && !p.prunesSubscription(ref) && !p.verdicts[pushName(ref)].ends {
 			refs = append(refs, ref)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 type Options struct {
 	// Name identifies the files, in place of their paths.
 	Name string
-	// KeepUndeclared accepts the rules whose origin the cluster does not know, and records that no file has granted them.
+	// KeepUndeclared keeps the grants that the files lack and that may be those of other files, instead of failing.
 	KeepUndeclared bool
 
 	Prune Scope

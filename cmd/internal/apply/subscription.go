@@ -34,7 +34,7 @@ type subscription struct {
 	// minRetention extends the topic's retention. Only the Pub/Sub API sets it.
 	minRetention time.Duration
 
-	// pushOrigin is the file of a declared subscription, and the stored origin of an existing one's push.
+	// pushOrigin is the file of a declared subscription, and the stored origins of an existing one's push.
 	pushOrigin string
 
 	// These are known only of an existing push subscription.

@@ -24,7 +24,7 @@ type applyCmd struct {
 
 	PruneExcept      []string `help:"${prune_except_help}" placeholder:"PATTERN" sep:"none" env:"-"`
 	RevokeUndeclared bool     `help:"Revoke the undeclared rules of each principal that the files name." env:"-"`
-	KeepUndeclared   bool     `help:"Keep the undeclared rules from before cluster version 8, instead of failing." env:"-"`
+	KeepUndeclared   bool     `help:"Keep undeclared rules and pushes of uncertain origin, instead of failing." env:"-"`
 	Name             string   `help:"${apply_name_help}" placeholder:"NAME" env:"-"`
 }
 

@@ -212,10 +212,10 @@ func TestCompactedDeadLetterTopic(t *testing.T) {
 	t.Parallel()
 	s := singleNode(t)
 	const warning = "warning: topic c is compacted, so a dead letter is lost"
-	s.ok("", "topic create c --replicas 1 --cleanup compact")
-	s.ok("", "subscription create t/failed --max-attempts 1 --dead-letter-topic c", warning)
-	s.ok("", "subscription create t/other")
-	s.ok("", "subscription update t/other --max-attempts 1 --dead-letter-topic c", warning)
+	s.ok("", "topic create c --replicas 1")
+	s.ok("", "subscription create t/failed --max-attempts 1 --dead-letter-topic c")
+	s.ok("", "topic update c --cleanup compact --force")
+	s.ok("", "subscription update t/failed --max-attempts 2 --dead-letter-topic c", warning)
 	s.ok("", "topic get c", warning)
 
 	s.ok("b=1\na=1\na=2\n", "pub c --key-separator = --attribute tapedeck.dead-letter.topic=t")

@@ -64,7 +64,10 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 			done()
 			return
 		}
-		dlq.GuardDeletion(requestHost{g, rq}, c.Request, func() { g.change(rq, c.Request, done) })
+		h := requestHost{g, rq}
+		dlq.GuardDeletion(h, c.Request, func() {
+			dlq.GuardTarget(h, c.Request, func() { g.change(rq, c.Request, done) })
+		})
 	})
 }
 

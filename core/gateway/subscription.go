@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -243,6 +244,10 @@ func (g *Gateway) createSubscription(rq *request, c *call.CreateSubscriptionCall
 	}
 	// Freshly: a partition that is not known here would start at 0.
 	fresh(g, rq, lookTopic(c.Topic, named{}), func(t *model.Topic) {
+		if err := dlq.CheckTarget(g.h.Catalog(), c.Topic+"/"+c.Name, c.Settings.DeadLetterTopic); err != nil {
+			g.reply(rq, nil, err)
+			return
+		}
 		g.resolveStart(rq, c, t, func(offsets []model.Offset) {
 			var req call.Request = &call.CreateSubscription{Topic: c.Topic, TopicID: t.ID, Name: c.Name, Start: c.Start,
 				StartsAt: offsets, Settings: c.Settings}

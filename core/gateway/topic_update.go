@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -57,35 +58,41 @@ func (u *topicUpdate) run(then func()) {
 		return
 	}
 	grows := int(u.asked.Partitions) > len(t.Partitions)
-	var ordered []*model.Subscription
-	if grows {
-		for _, s := range u.g.h.Catalog().SubscriptionsOf(t) {
-			if s.Settings.Mode != model.ModeShared || s.Settings.KeyOrdered {
-				ordered = append(ordered, s)
-			}
-		}
+	startsCompaction := cleanup.Compacts() && !t.Cleanup.Compacts()
+	takesLetters := u.g.h.Catalog().CountDeadLetterSources(t.Name) > 0
+	if startsCompaction && takesLetters {
+		u.refuse("is a dead-letter topic. "+lettersAreLost, cleanupFlag(cleanup))
+		return
 	}
-	movesCompactedKeys := grows && cleanup.Compacts()
+	compactsOldLetters := startsCompaction && t.WasDeadLetterTopic
 	startsRetention := t.Cleanup.Policy == model.CleanupCompact && cleanup.Policy != model.CleanupCompact
-	if len(ordered) == 0 && !movesCompactedKeys && !startsRetention {
+	if !grows && !compactsOldLetters && !startsRetention {
 		then()
 		return
 	}
 	u.locate(func(logs []*call.Located) {
 		switch {
-		case movesCompactedKeys && countFrom(logs, nil) > 0:
+		case countFrom(logs, nil) == 0:
+			then()
+		case grows && cleanup.Compacts():
 			u.refuse("is compacted and has messages. More partitions would move keys, and no update or tombstone would "+
 				"replace the value that a key leaves behind. Copy the messages to a new topic with more partitions",
 				u.partitionsFlag())
+		case compactsOldLetters:
+			u.refuse("was a dead-letter topic, and has messages. "+lettersAreLost, cleanupFlag(cleanup))
 		case startsRetention && u.exceededLimit(logs) != "":
 			u.refuse(fmt.Sprintf("has messages beyond its %s, which has no effect under the policy compact. The new "+
 				"policy would delete them, even the latest of a key. Set the limit that you want in the same update",
-				u.exceededLimit(logs)), "--cleanup POLICY")
+				u.exceededLimit(logs)), cleanupFlag(cleanup))
+		case grows:
+			u.findReaders(func(readers []topicReader) { u.checkOrder(readers, logs, then) })
 		default:
-			u.checkBacklogs(ordered, logs, then)
+			then()
 		}
 	})
 }
+
+const lettersAreLost = "Compaction would delete all but the last dead letter of each key"
 
 // locate passes the bounds of all partitions to then.
 func (u *topicUpdate) locate(then func([]*call.Located)) {
@@ -121,22 +128,62 @@ func countFrom(logs []*call.Located, cursors []call.CursorState) (count uint64) 
 	return count
 }
 
-// checkBacklogs calls then if the subscriptions have acknowledged all that the logs held.
-func (u *topicUpdate) checkBacklogs(subscriptions []*model.Subscription, logs []*call.Located, then func()) {
-	if len(subscriptions) == 0 || countFrom(logs, nil) == 0 {
-		then()
-		return
-	}
-	s := subscriptions[0]
-	askFor(u.g, u.rq, s.Coordinator, &call.Describe{Target: u.g.targetOf(s)}, func(d *call.Description) {
-		if backlog := countFrom(logs, d.Cursors); backlog > 0 {
-			u.refuse(fmt.Sprintf("has a backlog of %d in subscription %s, which delivers in order. More partitions would "+
-				"move keys, so that new messages overtake older ones. Stop the publishers, wait until the lag is 0, add "+
-				"the partitions, and start the publishers again", backlog, s.Ref()), u.partitionsFlag())
+// topicReader is a subscription or a consumer group.
+type topicReader struct {
+	name      string // for a refusal
+	isOrdered bool
+	cursors   []call.CursorState
+}
+
+// findReaders passes the topic's subscriptions and consumer groups to then.
+func (u *topicUpdate) findReaders(then func([]topicReader)) {
+	var readers []topicReader
+	var describe func([]*model.Subscription)
+	describe = func(left []*model.Subscription) {
+		if len(left) == 0 {
+			u.findGroups(func(groups []topicReader) { then(append(readers, groups...)) })
 			return
 		}
-		u.checkBacklogs(subscriptions[1:], logs, then)
+		s := left[0]
+		askFor(u.g, u.rq, s.Coordinator, &call.Describe{Target: u.g.targetOf(s)}, func(d *call.Description) {
+			isOrdered := s.Settings.Mode != model.ModeShared || s.Settings.KeyOrdered
+			readers = append(readers, topicReader{"subscription " + s.Ref(), isOrdered, d.Cursors})
+			describe(left[1:])
+		})
+	}
+	describe(u.g.h.Catalog().SubscriptionsOf(u.topic))
+}
+
+func (u *topicUpdate) findGroups(then func([]topicReader)) {
+	h := requestHost{u.g, u.rq}
+	isVisible := func(string) bool { return true }
+	if caller, isAuthenticated := h.Caller(); isAuthenticated {
+		isVisible = call.PolicyOf(h.Catalog()).RulesOf(caller).ShowGroup
+	}
+	kafkagroup.FindReaders(h, u.topic, func(groups []kafkagroup.Reader) {
+		var readers []topicReader
+		for _, g := range groups {
+			name := "a consumer group"
+			if isVisible(g.Group) {
+				name = fmt.Sprintf("consumer group %q", g.Group)
+			}
+			readers = append(readers, topicReader{name, true, g.Cursors})
+		}
+		then(readers)
 	})
+}
+
+// checkOrder calls then if the ordered readers have acknowledged all that the logs held.
+func (u *topicUpdate) checkOrder(readers []topicReader, logs []*call.Located, then func()) {
+	for _, r := range readers {
+		if backlog := countFrom(logs, r.cursors); r.isOrdered && backlog > 0 {
+			u.refuse(fmt.Sprintf("has a backlog of %d in %s, which delivers in order. More partitions would "+
+				"move keys, so that new messages overtake older ones. Stop the publishers, wait until the lag is 0, add "+
+				"the partitions, and start the publishers again", backlog, r.name), u.partitionsFlag())
+			return
+		}
+	}
+	then()
 }
 
 // exceededLimit names a stored retention limit that a partition exceeds and the update does not set, or returns "".
@@ -161,6 +208,17 @@ func (u *topicUpdate) exceededLimit(logs []*call.Located) string {
 
 func (u *topicUpdate) partitionsFlag() string {
 	return fmt.Sprintf("--partitions %d", u.asked.Partitions)
+}
+
+func cleanupFlag(c model.Cleanup) string {
+	switch c.Policy {
+	case model.CleanupCompact:
+		return "--cleanup compact"
+	case model.CleanupCompactDelete:
+		return "--cleanup compact,delete"
+	default:
+		return "--cleanup delete"
+	}
 }
 
 // refuse names the command line, because Kafka's requests and the files of apply have no field for an override.

@@ -160,7 +160,9 @@ func (y *yamlValues) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 	var v yaml.Node
 	values := y.values
 	// A flag with its own env tag has a name that means something else in other commands.
-	if !flag.Tag.Has("env") && section(ctx.Model.Node, flag.Name, values[flag.Name]) == nil {
+	// A confirmation is resolved all the same, so that checkConfirmations can refuse it.
+	readsTopLevel := !flag.Tag.Has("env") || flag.Tag.Has("confirms")
+	if readsTopLevel && section(ctx.Model.Node, flag.Name, values[flag.Name]) == nil {
 		v = values[flag.Name]
 	}
 	for _, command := range commandsTo(parent) {

@@ -60,3 +60,61 @@ func TestACompactedTopicKeepsItsKeysThroughAnUpdate(t *testing.T) {
 	// The plan has asked about this loss.
 	s.ok("", "apply --yes -f "+configFile(t, "topics: [{name: stock, replicas: 1, partitions: 2, retention-bytes: 1}]"))
 }
+
+func TestPartitionsAreNotAddedOverAGroupsBacklog(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	for _, topic := range []string{"orders", "other"} {
+		s.ok("", "topic create "+topic+" --replicas 1")
+		s.ok("ann:1\nbob:2\n", "pub "+topic+" --key-separator :")
+	}
+	s.ok("", "group reset unrelated other earliest --create")
+	s.ok("", "group reset billing orders 1 --create")
+	const grow = "topic update orders --partitions 2"
+	s.fails(grow, `backlog of 1 in consumer group "billing"`, grow+" --force")
+	s.ok("", "group reset billing orders latest --yes")
+	s.ok("", grow)
+	s.ok("", "topic update other --partitions 2 --force")
+}
+
+func TestADeadLetterTopicIsNotCompacted(t *testing.T) {
+	s := startWithOrders(t)
+	const create = "subscription create orders/mail --max-attempts 3 --dead-letter-topic "
+	s.ok("", "topic create prices --replicas 1 --cleanup compact")
+	s.fails(create+"prices", "is compacted")
+	s.ok("", create+"dead")
+	s.fails("subscription update orders/mail --dead-letter-topic prices", "is compacted")
+	s.fails("topic update dead --cleanup compact", "dead letter", "topic update dead --cleanup compact --force")
+
+	s.ok("", "subscription skip orders/mail 0/0")
+	s.await("fetch dead", "bad")
+	s.ok("", "subscription delete orders/mail")
+	s.fails("topic update dead --cleanup compact,delete", "dead letter")
+
+	// A subscription that has a compacted one can still be declared and changed.
+	s.ok("", create+"dead")
+	s.ok("", "topic update dead --cleanup compact --force")
+	s.ok("", create+"dead")
+	s.ok("", "subscription update orders/mail --max-attempts 4 --dead-letter-topic dead")
+}
+
+func TestForceCountsOnlyOnTheCommandLine(t *testing.T) {
+	s := singleNode(t)
+	s.ok("", "topic create t --replicas 1")
+	s.ok("", "subscription create t/a")
+	refused := func(args string) {
+		t.Helper()
+		if out, code := s.run("", strings.Fields(args)...); code != 2 || !strings.Contains(out, "only on the command line") {
+			t.Errorf("%s: exit code %d:\n%s", args, code, out)
+		}
+	}
+	for _, config := range []string{"force: true", "topic: {force: true}"} {
+		refused("topic update t --partitions 2 --config " + configFile(t, config))
+		refused("topic delete t --config " + configFile(t, config))
+	}
+	refused("dlq dismiss t --config " + configFile(t, "all: true"))
+	s.fails("topic delete t --config "+configFile(t, "force: false"), "t/a")
+	t.Setenv("TAPEDECK_FORCE", "true")
+	refused("topic delete t")
+	s.ok("", "topic delete t --force --config "+configFile(t, "force: true"))
+}

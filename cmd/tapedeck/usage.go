@@ -196,7 +196,7 @@ func checkValues(ctx *kong.Context) error {
 			return fmt.Errorf("--%s: %w", f.Name, err)
 		}
 	}
-	return nil
+	return checkConfirmations(ctx)
 }
 
 // clearsSetting reports whether an empty value of a flag removes a setting. In a creation it is still a mistake,

@@ -13,7 +13,7 @@ type dlqDismissCmd struct {
 	Flags
 	Topic string   `arg:"" help:"Dead-letter topic."`
 	At    []string `arg:"" optional:"" name:"partition/offset" help:"Positions, such as 0/17, or origins in dlq list."`
-	All   bool     `help:"Dismiss every dead letter that waits now."`
+	All   bool     `help:"Dismiss every dead letter that waits now." env:"-" confirms:""`
 }
 
 func (c *dlqDismissCmd) run(ctx context.Context, cl *client.Client, p *printer) error {

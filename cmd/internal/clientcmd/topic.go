@@ -251,7 +251,7 @@ type topicUpdateCmd struct {
 	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  *cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
-	Force           bool           `help:"${force_update_help}" env:"-"`
+	Force           bool           `help:"${force_update_help}" env:"-" confirms:""`
 	cleanupFlags
 }
 
@@ -302,7 +302,7 @@ func topicOf(ctx context.Context, cl *client.Client, name string) (*tapedeckv1.T
 type topicDeleteCmd struct {
 	Flags
 	Name  string `arg:"" help:"Topic name."`
-	Force bool   `help:"Also delete the topic's subscriptions and its waiting dead letters."`
+	Force bool   `help:"Also delete the topic's subscriptions and its waiting dead letters." env:"-" confirms:""`
 }
 
 // run deletes the topic.

@@ -33,6 +33,7 @@ type pubCmd struct {
 	partitions     uint32 // of the topic; 0 if unknown
 	isCheckedFirst bool   // all input is parsed before any is published
 	inputTopic     string // the topic that earlier lines have named
+	lines          lineLedger
 }
 
 // inputMessage is a message that pub has read.
@@ -58,7 +59,7 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return errors.New("--tombstone takes either --key or an input of keys, without --key-separator; " +
 			`in --format jsonl, write "tombstone":true`)
 	}
-	return c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
+	err := c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {
 			return err
 		}
@@ -88,13 +89,14 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 			err = fmt.Errorf("%w; delivery is retried for %v even if --timeout is shorter", err, delivery)
 		}
 		if err != nil {
-			return fmt.Errorf("%s published, then: %w%s", cli.Count(t.stored(), "message"), err, t.lines.advice())
+			return fmt.Errorf("%s published, then: %w", cli.Count(t.stored(), "message"), err)
 		}
 		if p.json {
 			return nil
 		}
 		return p.value(nil, "published %s to %s", cli.Count(t.stored(), "message"), c.Topic)
 	})
+	return c.lines.finish(err)
 }
 
 // partitionIsThere checks the partition asked for, if one is, before anything is read. It notes the
@@ -116,7 +118,6 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 type tally struct {
 	p      *printer
 	window *readAhead
-	lines  lineLedger
 	mu     sync.Mutex
 	count  int
 	err    error
@@ -169,7 +170,7 @@ func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *clien
 		began := time.Now()
 		done := func(r client.Result, err error) {
 			if err == nil {
-				t.lines.stored(m.line)
+				c.lines.stored(m.line)
 			}
 			t.note(r, err)
 			t.window.release(size, time.Since(began))
@@ -177,7 +178,7 @@ func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *clien
 		if t.first() != nil {
 			return errStopReading
 		}
-		t.lines.begin(m.line)
+		c.lines.begin(m.line)
 		if m.partition != nil {
 			return producer.PublishTo(ctx, *m.partition, m.Message, done)
 		}

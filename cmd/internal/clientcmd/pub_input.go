@@ -51,7 +51,7 @@ func (c *pubCmd) readInput(stdin io.Reader, emit func(inputMessage) error) error
 		return emit(m)
 	}
 	if c.File == "" || c.File == "-" {
-		return c.readStream(stdin, emit)
+		return c.readStream(c.lines.watch(stdin, c.Format), emit)
 	}
 	f, err := os.Open(c.File)
 	if err != nil {
@@ -59,7 +59,7 @@ func (c *pubCmd) readInput(stdin io.Reader, emit func(inputMessage) error) error
 	}
 	defer func() { _ = f.Close() }()
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return c.readStream(f, emit)
+		return c.readStream(c.lines.watch(f, c.Format), emit)
 	}
 	return c.readTwice(f, c.File, emit)
 }

@@ -50,7 +50,9 @@ func (c *pubCmd) readStream(in io.Reader, emit func(inputMessage) error) error {
 		return fmt.Errorf("save the input in a temporary file (--file needs none): %w", err)
 	}
 	defer func() { _ = saved.Close() }()
-	if err := os.Remove(saved.Name()); err != nil { // it stays readable, and no way of exiting leaves it behind
+	if pipe, isPipe := in.(*inputPipe); isPipe {
+		pipe.copyTo(saved.Name()) // it is the only copy, so it stays until pub has succeeded
+	} else if err := os.Remove(saved.Name()); err != nil { // it stays readable, and no way of exiting leaves it behind
 		return err
 	}
 	if _, err := io.Copy(saved, io.MultiReader(bytes.NewReader(start.bytes), in)); err != nil {

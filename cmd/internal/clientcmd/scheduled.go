@@ -68,18 +68,17 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 	defer stop()
 	messages, readErr := c.readAhead(reading, p.std)
 	var ids []string
-	var lines lineLedger
 	for read := nextBatch(ctx, messages); len(read) > 0; read = nextBatch(ctx, messages) {
 		var batch []client.ScheduledMessage
 		for _, m := range read {
-			lines.begin(m.line)
+			c.lines.begin(m.line)
 			due.Message, due.Partition = m.Message, m.partition
 			batch = append(batch, due)
 		}
 		ids, err = cl.Schedule(context.WithoutCancel(ctx), c.Topic, batch...)
 		count.Add(uint64(len(ids)))
 		for _, m := range read[:len(ids)] {
-			lines.stored(m.line)
+			c.lines.stored(m.line)
 		}
 		for i := 0; i < len(ids) && p.json && err == nil; i++ {
 			err = p.value(map[string]string{"id": ids[i]}, "")
@@ -93,7 +92,7 @@ func (c *pubCmd) schedule(ctx context.Context, cl *client.Client, p *printer) er
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s scheduled, then: %w%s", cli.Count(count.Load(), "message"), err, lines.advice())
+		return fmt.Errorf("%s scheduled, then: %w", cli.Count(count.Load(), "message"), err)
 	case p.json:
 		return nil
 	case count.Load() == 1:

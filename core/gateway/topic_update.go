@@ -2,7 +2,7 @@ package gateway
 
 import (
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
@@ -32,7 +32,12 @@ func (u *topicUpdate) check(c *call.Admin, then func()) {
 	if w, ok := c.Request.(*call.WithOptions); ok {
 		u.cleanup = w.Cleanup
 	}
-	if c.Force || u.asked == nil || (u.asked.Partitions == 0 && u.cleanup.Policy == 0) {
+	if c.Force || u.asked == nil {
+		then()
+		return
+	}
+	setsLimit := u.asked.Settings.RetentionTime != 0 || u.asked.Settings.RetentionBytes != 0
+	if u.asked.Partitions == 0 && u.cleanup.Policy == 0 && !setsLimit {
 		then()
 		return
 	}
@@ -66,11 +71,15 @@ func (u *topicUpdate) run(then func()) {
 	}
 	compactsOldLetters := startsCompaction && t.WasDeadLetterTopic
 	startsRetention := t.Cleanup.Policy == model.CleanupCompact && cleanup.Policy != model.CleanupCompact
-	if !grows && !compactsOldLetters && !startsRetention {
+	lowered := u.loweredLimits(cleanup)
+	if !grows && !compactsOldLetters && !startsRetention && lowered == noRetentionLimits {
 		then()
 		return
 	}
 	u.locate(func(logs []*call.Located) {
+		exceedsLimit := slices.ContainsFunc(logs, func(l *call.Located) bool {
+			return l.Bytes > lowered.bytes || u.hasExpired(l, lowered.age)
+		})
 		switch {
 		case countFrom(logs, nil) == 0:
 			then()
@@ -84,8 +93,14 @@ func (u *topicUpdate) run(then func()) {
 			u.refuse(fmt.Sprintf("has messages beyond its %s, which has no effect under the policy compact. The new "+
 				"policy would delete them, even the latest of a key. Set the limit that you want in the same update",
 				u.exceededLimit(logs)), cleanupFlag(cleanup))
-		case grows:
-			u.findReaders(func(readers []topicReader) { u.checkOrder(readers, logs, then) })
+		case grows || exceedsLimit:
+			u.findReaders(func(readers []topicReader) {
+				limits := &limitCheck{topicUpdate: u, limits: lowered, readers: readers, logs: logs, then: then}
+				if grows {
+					limits.then = func() { u.checkOrder(readers, logs, then) }
+				}
+				limits.checkFrom(0)
+			})
 		default:
 			then()
 		}
@@ -191,11 +206,8 @@ func (u *topicUpdate) exceededLimit(logs []*call.Located) string {
 	deleting := *u.topic
 	deleting.Cleanup.Policy = model.CleanupDelete
 	keep, size := deleting.Retention(), deleting.Settings.RetentionBytes
-	now, knowsTime := u.g.h.DelayStart()
 	for _, l := range logs {
-		canExpire := l.OldestTime != 0 && keep != model.RetentionForever
-		isOld := canExpire && (!knowsTime || time.Duration(now-l.OldestTime) >= keep)
-		if isOld && u.asked.Settings.RetentionTime == 0 {
+		if u.hasExpired(l, keep) && u.asked.Settings.RetentionTime == 0 {
 			return fmt.Sprintf("retention of %v", keep)
 		}
 		isLarge := size > 0 && l.Bytes > size

@@ -22,7 +22,7 @@ func TestIntegrationRetentionGetsPastABatchThatOnlyTheLeaderStores(t *testing.T)
 	if _, err := c.try(n1, "pub t --timeout 5s", strings.Repeat("x", 8e6)); err == nil {
 		t.Fatal("a message that fits on one disk was acknowledged")
 	}
-	c.do(n1, "topic update t --retention 1s")
+	c.do(n1, "topic update t --retention 1s --force")
 	c.await(n1, "topic get t", "survives the loss of 1 node")
 	c.must(c.publish(n1, 1))
 	c.must(c.Dead())

@@ -105,7 +105,7 @@ func TestIntegrationPublishesStopWhenTheQuorumNeedsALowDisk(t *testing.T) {
 	}
 	c.must(c.Dead())
 	c.must(n3.Start(t.Context()))
-	c.do(n1, "topic update t --retention-bytes 1MiB --retention 1s")
+	c.do(n1, "topic update t --retention-bytes 1MiB --retention 1s --force")
 	c.await(n1, "topic get t", "survives the loss of 1 node")
 	c.must(c.publish(n1, 1))
 	c.do(n1, "topic delete t --force")

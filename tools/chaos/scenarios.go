@@ -321,7 +321,7 @@ func (s *stage) diskFull(ctx context.Context) error {
 	bytes := uint64(2 << 20)
 	admin := n.l.newClient(false, c.Addresses()...)
 	defer admin.Close()
-	change := &tapedeckv1.UpdateTopicRequest{Topic: topicName, RetentionBytes: &bytes}
+	change := &tapedeckv1.UpdateTopicRequest{Topic: topicName, RetentionBytes: &bytes, Force: true}
 	if _, err := admin.UpdateTopic(ctx, change); err != nil {
 		return fmt.Errorf("change the retention of a full cluster: %w", err)
 	}

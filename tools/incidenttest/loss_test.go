@@ -43,7 +43,8 @@ func TestIntegrationLoss(t *testing.T) {
 	check(t, topic.producer.Flush(t.Context()))
 	eventually(t, patience, func() error { return errors.Join(unused.hasBacklog(unreadMessages), healthy.hasBacklog(0)) })
 	must(s.admin.UpdateTopic(t.Context(),
-		&tapedeckv1.UpdateTopicRequest{Topic: topic.name, RetentionTime: &durationpb.Duration{Seconds: 1}}))(t)
+		&tapedeckv1.UpdateTopicRequest{Topic: topic.name, RetentionTime: &durationpb.Duration{Seconds: 1},
+			Force: true}))(t)
 
 	// Only the logs are read here, to show that the losses are found without a request.
 	eventually(t, patience, func() error { return s.hasLogged(t, "subscription "+unused.ref, `consumer group "etl"`) })

@@ -52,7 +52,7 @@ var helpTexts = map[string]string{
 		`write \; for one in a value.`,
 	"new_partitions_help": "New number of partitions. It can only increase. That moves keys, so it is refused " +
 		"while an ordered or key-ordered subscription has a backlog, or if the topic is compacted and has messages.",
-	"force_update_help": "Change --partitions or --cleanup even if that reorders or deletes messages.",
+	"force_update_help": "Change partitions, retention or cleanup even if that reorders or deletes messages.",
 	"object_store_help": "Store for tiered storage and backups, the same on all nodes: file://DIR or " +
 		"s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME and the parameters addressing, sse, kms-key, " +
 		"versions and list. S3 uses the standard AWS credential sources.",

@@ -97,7 +97,7 @@ func (k *invalidLoad) topicSettings() invalidRequest {
 	}
 	request := random.Pick[call.Request](k.rand, &call.CreateTopic{Name: markerName, Settings: s},
 		&call.UpdateTopic{Name: k.topic, Settings: s})
-	return invalidField(field, &call.Admin{Request: request})
+	return invalidField(field, &call.Admin{Request: request, Force: true}) // the marker is a lower size limit
 }
 
 func (k *invalidLoad) subscriptionSettings() invalidRequest {

@@ -423,7 +423,8 @@ func (o *operator) retention(s *random.Stream) func() {
 	t := o.r.World.Opts.Topics[s.IntN(len(o.r.World.Opts.Topics))].Name
 	bytes := random.Pick[uint64](s, 5_000, 50_000, math.MaxUint64)
 	o.r.World.Probe("operator changes retention")
-	o.ask(&call.Admin{Request: &call.UpdateTopic{Name: t, Settings: model.TopicSettings{RetentionBytes: bytes}}})
+	update := &call.UpdateTopic{Name: t, Settings: model.TopicSettings{RetentionBytes: bytes}}
+	o.ask(&call.Admin{Request: update, Force: true})
 	return nil
 }
 

@@ -74,7 +74,7 @@ func TestMessagesWithoutACommitWaitForAnAbsentConsumer(t *testing.T) {
 				}
 
 				must(r.client.UpdateTopic(r.t.Context(),
-					&tapedeckv1.UpdateTopicRequest{Topic: "t", RetentionTime: durationpb.New(time.Second)}))
+					&tapedeckv1.UpdateTopicRequest{Topic: "t", RetentionTime: durationpb.New(time.Second), Force: true}))
 				time.Sleep(time.Minute)
 				r.expect(unknown, false, "Partition 1 of t has no committed offset")
 			})

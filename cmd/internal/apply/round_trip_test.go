@@ -55,7 +55,7 @@ func (d *drawing) size() uint64 {
 	return oneOf(d.Rand, 0, 0, d.Uint64N(math.MaxUint64), d.Uint64N(1<<20)<<d.IntN(45))
 }
 
-func (d *drawing) topic(name string, round uint32) {
+func (d *drawing) topic(name string, round uint32, mayCompact bool) {
 	req := &tapedeckv1.CreateTopicRequest{
 		Name: name, Partitions: 1 + round*d.fixed.Uint32N(2), Replicas: oneOf[uint32](d.Rand, 1, 1, 1, 3),
 		Owner: oneOf(d.fixed, "", "ann@example.com", " a: b #c ", "two\nlines\r\n", "\t!é\u0085\u2028\u00a0\ufeff", "~", "<<",
@@ -66,7 +66,7 @@ func (d *drawing) topic(name string, round uint32) {
 	if req.RetentionTime != nil {
 		req.LocalRetentionTime = d.duration(time.Second, req.GetRetentionTime().AsDuration())
 	}
-	if d.IntN(2) == 0 {
+	if mayCompact {
 		req.Cleanup = &tapedeckv1.Cleanup{
 			Policy: tapedeckv1.CleanupPolicy(d.IntN(4)), TombstoneRetention: d.duration(1, math.MaxInt64),
 			MinCompactionLag: d.duration(0, time.Hour), MaxCompactionLag: d.duration(time.Hour, math.MaxInt64),
@@ -159,11 +159,14 @@ func draw(u user, seed uint64, round uint32) (credentials []string) {
 	var created []string
 	for _, i := range d.Perm(len(awkward))[2:] {
 		d.fixed = rand.New(rand.NewPCG(seed, uint64(100+i)))
-		d.topic(awkward[i], round)
+		takesLetters := i%2 == 0 // a dead-letter topic cannot be compacted
+		d.topic(awkward[i], round, !takesLetters)
 		for j := range 1 + d.IntN(3) {
 			d.subscription(awkward[i], awkward[j], created)
 		}
-		created = append(created, awkward[i])
+		if takesLetters {
+			created = append(created, awkward[i])
+		}
 	}
 	d.policy()
 	return d.files

@@ -150,6 +150,9 @@ func (t *topic) update(ctx context.Context, cl *client.Client, have *topic) ([]s
 			return nil, err
 		}
 	}
+	if err := t.lowerLimits(ctx, cl, have); err != nil {
+		return nil, err
+	}
 	update := &tapedeckv1.UpdateTopicRequest{
 		Topic:              t.name,
 		Partitions:         changed(have.partitions, t.partitions),
@@ -159,12 +162,31 @@ func (t *topic) update(ctx context.Context, cl *client.Client, have *topic) ([]s
 		MaxMessageBytes:    changed(have.MaxMessageBytes, t.MaxMessageBytes),
 		Cleanup:            changedCleanup(have.cleanup, t.cleanup),
 	}
-	if have.cleanup.Policy == model.CleanupCompact && t.cleanup.Policy != model.CleanupCompact {
-		// The plan has asked about the limits that take effect, and the node wants them named.
-		update.RetentionTime, update.RetentionBytes = durationpb.New(t.RetentionTime), &t.RetentionBytes
-	}
 	resp, err := cl.UpdateTopic(ctx, update)
 	return resp.GetWarnings(), err
+}
+
+// lowerLimits forces the losses to retention that the plan has asked about. It has its own request, so that the node
+// still refuses more partitions over a backlog, and the compaction of dead letters.
+func (t *topic) lowerLimits(ctx context.Context, cl *client.Client, have *topic) error {
+	ageBefore, bytesBefore := have.retentionLimits()
+	age, bytes := t.retentionLimits()
+	leavesCompact := have.cleanup.Policy == model.CleanupCompact && t.cleanup.Policy != model.CleanupCompact
+	if age >= ageBefore && bytes >= bytesBefore && !leavesCompact {
+		return nil
+	}
+	update := &tapedeckv1.UpdateTopicRequest{
+		Topic:              t.name,
+		RetentionTime:      changedDuration(have.RetentionTime, t.RetentionTime),
+		LocalRetentionTime: changedDuration(have.LocalRetentionTime, t.LocalRetentionTime),
+		RetentionBytes:     changed(have.RetentionBytes, t.RetentionBytes),
+		Force:              true,
+	}
+	if leavesCompact {
+		update.Cleanup = changedCleanup(have.cleanup, t.cleanup)
+	}
+	_, err := cl.UpdateTopic(ctx, update)
+	return err
 }
 
 // retentionLimits returns the limits in effect, with the highest value for none.

@@ -255,7 +255,7 @@ type (
 		DeadLetters string `json:"dead_letters,omitempty"` // the topic; subscriptions may share it
 		Lease       Moment `json:"lease,omitempty"`        // shorter than that no lease ends by itself
 		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
-		// Breaker says that a circuit breaker may keep a failure from using an attempt.
+		// Breaker says that a circuit breaker may keep a failure from using an attempt, and give attempts back.
 		Breaker bool `json:"breaker,omitempty"`
 		// Compacted says that a topic may be compacted at some time of the history.
 		Compacted bool `json:"compacted,omitempty"`

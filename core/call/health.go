@@ -229,6 +229,8 @@ func descriptionFields() tagged.Fields[any] {
 			codeMemberHealth),
 		tagged.Each(7, judgingOutcomes, compat.V7, cursors, func(s *CursorState) *PartitionProgress { return &s.Progress },
 			codePartitionProgress),
+		tagged.Each(8, "a member's circuit breaker", compat.V8, members,
+			func(m *MemberState) *bool { return &m.Health.IsBreakerOpen }, (*wire.Codec).Bool),
 		unhandledField(), deletedField())
 }
 

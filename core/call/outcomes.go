@@ -48,6 +48,8 @@ type MemberHealth struct {
 	// UnfinishedFor is how long it has been holding messages without an ack or a nack. Pauses do not count.
 	UnfinishedFor time.Duration
 	Error         string // of its last failure; only for callers who may consume
+	// IsBreakerOpen says that the circuit breaker is open for this member alone, and that the member still fails.
+	IsBreakerOpen bool
 }
 
 // PartitionProgress says how long a partition's work has not advanced. Neither time includes pauses, or the delay

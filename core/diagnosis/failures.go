@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -65,12 +66,16 @@ func (s *subject) failing() *Diagnosis {
 
 // memberFailing judges a member by its failures alone, because a few bad keys can give it many dead letters.
 func (s *subject) memberFailing(m *call.MemberState) *Diagnosis {
-	outcomes := &m.Health.Outcomes
-	if !isBad(outcomes) || !mostlyFails(outcomes.Latest) {
+	d := &Diagnosis{Cause: Failing, Member: m.ID, LastError: m.Health.Error}
+	switch outcomes := &m.Health.Outcomes; {
+	case m.Health.IsBreakerOpen: // it gets too few messages for a share
+		d.Summary = fmt.Sprintf("No message succeeds on member %s, so its circuit breaker is open", m.ID)
+	case isBad(outcomes) && mostlyFails(outcomes.Latest):
+		d.Summary = fmt.Sprintf("On member %s, %s", m.ID, s.describeOutcomes(outcomes.All))
+	default:
 		return nil
 	}
-	d := &Diagnosis{Cause: Failing, Member: m.ID, LastError: m.Health.Error}
-	d.Summary = withError(fmt.Sprintf("On member %s, %s", m.ID, s.describeOutcomes(outcomes.All)), d.LastError)
+	d.Summary = withError(d.Summary, d.LastError)
 	d.Advice = "Compare that consumer with the others, and stop it if it is broken."
 	if !s.isShared() || s.settings.KeyOrdered {
 		d.Advice += " If the failures then move to another member, its messages are at fault."
@@ -143,7 +148,8 @@ func (s *subject) hasOpenBreaker() bool {
 
 func (s *subject) outage() *Diagnosis {
 	run, breaker := s.health.Failing, s.health.Breaker
-	d := &Diagnosis{Cause: Failing, Duration: max(run.For, breaker.OpenFor), Member: run.Member, LastError: run.Error}
+	d := &Diagnosis{Cause: Failing, Duration: max(run.For, breaker.OpenFor), Member: run.Member,
+		LastError: cmp.Or(run.Error, s.lastError())}
 	d.Summary = "Messages have been failing for " + formatDuration(d.Duration) + " and none succeeds"
 	d.Advice = "Fix the consumer or what it depends on."
 	if s.isPush() {
@@ -157,19 +163,23 @@ func (s *subject) outage() *Diagnosis {
 	default:
 		d.Advice += s.attemptsAdvice()
 	}
-	d.Summary = withError(d.Summary, run.Error)
+	d.Summary = withError(d.Summary, d.LastError)
 	return d
 }
 
 func (s *subject) attemptsAdvice() string {
-	switch {
-	case s.settings.Discards():
-		return fmt.Sprintf(" Messages are dropped after their last attempt; stop that with "+
-			"`tapedeck subscription pause %s`.", s.ref)
-	case s.settings.MaxAttempts > 0:
-		return fmt.Sprintf(" Messages are using up their attempts; stop that with `tapedeck subscription pause %s`.", s.ref)
+	if s.settings.MaxAttempts == 0 {
+		return ""
 	}
-	return ""
+	fate := "are using up their attempts"
+	if s.settings.Discards() {
+		fate = "are dropped after their last attempt"
+	}
+	advice := fmt.Sprintf(" Messages %s; stop that with `tapedeck subscription pause %s`.", fate, s.ref)
+	if !s.settings.HasBreaker() {
+		advice += fmt.Sprintf(" `tapedeck subscription update %s --circuit-breaker` protects them in an outage.", s.ref)
+	}
+	return advice
 }
 
 // describeOpenBreaker names both causes, because nothing tells them apart.

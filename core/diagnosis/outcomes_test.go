@@ -106,6 +106,14 @@ func TestOutcomes(t *testing.T) {
 		}, Stuck, true, "It is not known whether"},
 		"one broken worker": {(*sample).hasBrokenWorker, Failing, true, "On member worker-7, all " +
 			"deliveries have failed in the last 2m, and 80 of 80 messages were dead-lettered, last error: no password."},
+		"a worker's breaker is open": {func(s *sample) {
+			s.hasBrokenWorker()
+			for i := range s.Description.Members {
+				if m := &s.Description.Members[i]; m.ID == "worker-7" {
+					m.Health.Outcomes, m.Health.IsBreakerOpen = call.Outcomes{}, true
+				}
+			}
+		}, Failing, true, "on member worker-7, so its circuit breaker is open, last error: no password."},
 		"a partial outage": {func(s *sample) {
 			s.Description.Outcomes = steadily(10, 90, 0)
 			s.Description.Members[0].Health.Outcomes = s.Description.Outcomes

@@ -11,11 +11,12 @@ const (
 	// The range of the delay is the one that Google documents for its push backoff. It also bounds Retry-After.
 	minBackoff, maxBackoff = 100 * time.Millisecond, time.Minute
 	firstWindow            = 4
+	// maxLimitedDelay is short, because an endpoint may refuse only some messages. It is the pace of an open breaker.
+	maxLimitedDelay = time.Second
 )
 
 // backoff slows all requests of a worker down. An endpoint that is unavailable halves the window, and a success adds
-// one to it. One that cannot be reached also stops all requests for a delay, which further failures double and
-// successes halve.
+// one to it. It also stops all requests for a delay, which further failures double and successes halve.
 //
 // For a subscription that a Pub/Sub client has created, every failure does both, as in Google's service. Such
 // subscriptions redeliver at once by default, and rely on this to outlast an outage.
@@ -51,12 +52,14 @@ func (b *backoff) record(now model.Mono, m *Message, o *Outcome, started uint64,
 	}
 	b.window = max(b.limit(concurrency)/2, 1)
 	// Concurrent failures count once. Otherwise a fault of a few milliseconds could stop delivery for a minute.
-	if m.request <= b.lastStarted || (!b.isFromPubSub && !o.Unreachable) {
+	if m.request <= b.lastStarted {
 		return
 	}
-	longest := call.MaxUnavailableDelay
+	longest := maxLimitedDelay
 	if b.isFromPubSub {
 		longest = maxBackoff
+	} else if o.Unreachable {
+		longest = call.MaxUnavailableDelay
 	}
 	b.lastStarted = started
 	b.delay = min(max(2*b.delay, minBackoff), longest)

@@ -20,6 +20,8 @@ import (
 //  4. The end of what may have been an outage voids all evidence. A second outage would otherwise prove every message
 //     that has failed in the first. That is a success after the breaker has opened, or after a streak: ten first
 //     failures in a row. With long backoffs or slow failures, an outage can end before any dead letter.
+//     When the subscription's breaker closes, the messages that are left also get their attempts back. An operator's
+//     skip closes it too, because it says that the messages were bad.
 //  5. In ordered mode, a member that fails under an open breaker gives up the failed partitions, and gets none for
 //     exclusionTime. That includes the subscription's breaker, because the healthy members may have nothing to do.
 //
@@ -27,7 +29,7 @@ import (
 //
 //	t=0     messages fail, and each failure uses an attempt
 //	t=1.5   ten have become dead letters; the others keep their last attempt
-//	t=60    a retry succeeds, and all other retries follow at once
+//	t=60    a retry succeeds, and all others follow at once, with five attempts again
 //
 // This file has the rule, and breaker_entries.go connects it to the log. Only the subscription's count is replicated.
 
@@ -105,6 +107,12 @@ func (b *breaker) isOpenFor(m *memberRecord) bool {
 		letters = max(letters, b.newcomers)
 	}
 	return letters+m.proposed >= call.BreakerBudget
+}
+
+// isFailingAlone reports whether a member's own breaker is open, and it has failed lately.
+func (b *breaker) isFailingAlone(now model.Mono, m *memberRecord) bool {
+	isRecent := m.excusedAt != 0 && now < m.excusedAt.Add(call.OutcomeWindow)
+	return isRecent && b.isOpenFor(m) && !b.isOpen()
 }
 
 // isProven reports whether a message is known to be bad.

@@ -150,6 +150,21 @@ func (s scope) noteSuccess(h group.Host, at state.Place, held healthLease) {
 	}
 }
 
+// noteSkip closes an open breaker. The next bad message would otherwise stop a quiet subscription again.
+func (s scope) noteSkip(h group.Host) {
+	b := &s.ls.breaker
+	if !b.isOpen() {
+		return
+	}
+	b.newcomers = 0
+	b.unattributed.unproven = unprovenCount{}
+	for _, session := range s.ls.sessions { // order: they are independent
+		session.record.unproven = unprovenCount{}
+	}
+	s.ls.successes++
+	s.resetBreaker(h)
+}
+
 // forgetOffsets follows a seek.
 func (ls *leadSubscription) forgetOffsets() {
 	clear(ls.breaker.unattributed.highestAck)
@@ -159,8 +174,12 @@ func (ls *leadSubscription) forgetOffsets() {
 }
 
 func (s scope) resetBreaker(h group.Host) {
+	c := &state.ResetBreakerCommand{ID: s.st.ID()}
+	if s.ls.settings.HasBreaker() { // whoever turns it off wants the messages to become dead letters
+		c.Attempts = s.ls.settings.MaxAttempts
+	}
 	if b := &s.ls.breaker; !b.isResetting {
-		b.isResetting = s.m.propose(h, &state.ResetBreakerCommand{ID: s.st.ID()})
+		b.isResetting = s.m.propose(h, c)
 	}
 }
 

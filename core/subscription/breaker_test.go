@@ -111,10 +111,30 @@ func TestTheCountSurvivesAFailoverAndASnapshot(t *testing.T) {
 	b.wantBreaker(call.BreakerClosed, budget)
 }
 
+func TestTheEndOfAnOutageGivesTheAttemptsBack(t *testing.T) {
+	b := outageBench(t)
+	b.succeed("a", 30)
+	b.wantBreaker(call.BreakerClosed, budget)
+	b.failAll("a", 30)
+	b.wantExhausted(budget)
+}
+
+func TestASkipClosesTheBreakerForItsMembersToo(t *testing.T) {
+	b := outageBench(t)
+	must[*call.Empty](b, &call.SkipDelivery{Target: target(), PartitionOffset: call.PartitionOffset{Offset: 29},
+		Discard: true})
+	b.Settle()
+	b.wantBreaker(call.BreakerClosed, budget)
+	b.failAll("a", 29)
+	b.failAll("a", 29)
+	b.wantExhausted(2 * budget)
+}
+
 func TestASecondOutageProvesNothing(t *testing.T) {
 	b := outageBench(t)
 	b.succeed("a", 30)
 	b.succeed("a", 31)
+	b.failAll("a", 30)
 	b.failAll("a", 30)
 	b.wantExhausted(2 * budget)
 	b.failAll("a", 100)
@@ -180,6 +200,11 @@ func TestABrokenWorkerHasOneBudgetWhateverItsName(t *testing.T) {
 		}
 		b.wantExhausted(budget)
 		b.wantBreaker(call.BreakerClosed, budget)
+		for _, m := range b.described().Members {
+			if m.ID == "good" && m.Health.IsBreakerOpen || m.ID == name && !m.Health.IsBreakerOpen {
+				t.Errorf("%s has %+v", m.ID, m.Health)
+			}
+		}
 	}
 }
 

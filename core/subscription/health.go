@@ -168,7 +168,8 @@ func (m *Machine) held(id model.SubscriptionID) (n int) {
 	return n
 }
 
-// Successes counts the acks of unacknowledged messages that this leader has received. It is 0 on a follower.
+// Successes counts the acks of unacknowledged messages that this leader has received, and the skips that have
+// closed the breaker. It is 0 on a follower.
 func (m *Machine) Successes(id model.SubscriptionID) uint64 {
 	if m.lead == nil || m.lead.subscriptions[id] == nil {
 		return 0

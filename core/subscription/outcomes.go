@@ -88,6 +88,7 @@ func (s scope) describeOutcomes(h group.Host, d *call.Description, t *terms) {
 		}
 		work := &session.work
 		member.Health = call.MemberHealth{Outcomes: work.outcomes.Describe(outcomeTime), Error: work.lastError}
+		member.Health.IsBreakerOpen = t.breaker && t.statesVerdicts && s.ls.breaker.isFailingAlone(now, &session.record)
 		if member.Leased > 0 {
 			member.Health.UnfinishedFor = now.Sub(max(work.settledAt, s.ls.health.ResumedAt()))
 		}

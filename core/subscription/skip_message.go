@@ -70,6 +70,7 @@ func (m *Machine) skipMessageApplied(h group.Host, p *proposal, c *state.SkipMes
 	w := p.waits[0]
 	if out.Err == nil {
 		m.lead.subscription(c.ID).skips.add(h.Now(), w.held, w.revoked)
+		m.scope(m.state.Subscription(c.ID)).noteSkip(h)
 	}
 	m.finish(h, w, skipResponse(c, out), out.Err)
 	m.advance(h, c.ID)

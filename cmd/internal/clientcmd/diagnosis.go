@@ -177,7 +177,7 @@ func breakerText(s *tapedeckv1.GetSubscriptionResponse) string {
 		text += " for " + ago(b.GetOpenFor())
 	}
 	if s.GetDeadLetterTopic() != "" {
-		text += "; up to " + cli.Count(uint64(b.GetDeadLettersLeft()), "unproven dead letter") + " before the next success"
+		text += "; up to " + cli.Count(uint64(b.GetDeadLettersLeft()), "dead letter") + " in an outage"
 	}
 	return text
 }

@@ -43,16 +43,21 @@ func hasPlace(ascending []Place, at Place) bool {
 
 func codePlaces(c *wire.Codec, places *[]Place) { wire.Slice(c, places, codePlace) }
 
-// ResetBreakerCommand follows a success. It closes the breaker, and refills its budget.
+// ResetBreakerCommand follows a success, and refills the breaker's budget. If that closes the breaker, the messages
+// that are left get their attempts back: the outage has used nearly all, and a recovery is seldom clean.
 type ResetBreakerCommand struct {
-	ID model.SubscriptionID
+	ID       model.SubscriptionID
+	Attempts uint32 // the limit; 0: no message gets them back
 }
 
 // Kind implements Command.
 func (*ResetBreakerCommand) Kind() Kind { return KindResetBreaker }
 
 // Code implements wire.Coder.
-func (v *ResetBreakerCommand) Code(c *wire.Codec) { wire.Uint(c, &v.ID) }
+func (v *ResetBreakerCommand) Code(c *wire.Codec) {
+	wire.Uint(c, &v.ID)
+	wire.Uint(c, &v.Attempts)
+}
 
 func (v *ResetBreakerCommand) apply(s *State) (out Outcome) {
 	sub := s.subscriptions[v.ID]
@@ -61,9 +66,22 @@ func (v *ResetBreakerCommand) apply(s *State) (out Outcome) {
 	}
 	if sub.count.OpenedAt != 0 {
 		out.Changes = Changes{ID: v.ID, ResumedAt: s.clock.Aged}
+		for p := range sub.partitions {
+			sub.partitions[p].excuseAttempts(v.Attempts)
+		}
 	}
 	sub.count = Breaker{}
 	return out
+}
+
+// excuseAttempts leaves alone the messages that are about to become dead letters.
+func (p *Partition) excuseAttempts(limit uint32) {
+	for i := range p.failed {
+		if f := &p.failed[i]; f.attempts < limit && f.cause < CauseRejected {
+			f.excused = f.Failures()
+			f.attempts = 0
+		}
+	}
 }
 
 // judge returns the reason with which a failure is recorded. isExempt is for judgeV7.

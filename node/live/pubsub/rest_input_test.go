@@ -23,6 +23,7 @@ func TestRESTAcceptsWhatGoogleAccepts(t *testing.T) {
 		pattern     string
 	}{
 		{"GET topics/orders?$alt=json;enum-encoding%3Dint", "", 200, ordersTopic},
+		{"GET topics/orders?alt=json&prettyPrint=false", "", 200, ordersTopic},
 		{"GET topics?$alt=json;enum-encoding=int&pageSize=-1", "", 400, "page_size"},
 		{publish, `{'messages': [{data: 'aGk=', attributes: {a: 'it\'s "b", //c', 'd': "true"},},], /* e */}`, 200, "Ids"},
 		{"POST subscriptions/billing:pull", `{"returnImmediately": "false", "maxMessages": "1"}`, 200,

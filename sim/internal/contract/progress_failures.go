@@ -164,6 +164,9 @@ func (m *progressMonitor) deadLetter(msg *progressMessage, cause string) {
 		m.history.deadLettered = append(m.history.deadLettered, m.cfg.Now())
 	}
 	if cause == "skipped" {
+		// It closes an open breaker, which allows another budget.
+		m.outage.letters -= maxUnproven
+		m.brokenLetters -= maxUnproven
 		return
 	}
 	m.givenUp = append(m.givenUp, m.cfg.Now())

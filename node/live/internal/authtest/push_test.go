@@ -21,6 +21,7 @@ func TestPushRunsAsItsPrincipalAndHidesCredentials(t *testing.T) {
 	var requests atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
+		w.Header().Set("Retry-After", "1")
 		http.Error(w, r.RequestURI, http.StatusServiceUnavailable)
 	}))
 	t.Cleanup(server.Close)

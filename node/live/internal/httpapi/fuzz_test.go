@@ -16,7 +16,7 @@ func FuzzQuery(f *testing.F) {
 		for _, req := range []proto.Message{
 			&tapedeckv1.PublishRequest{}, &tapedeckv1.AckRequest{}, &tapedeckv1.FetchRequest{}, &tapedeckv1.SeekRequest{},
 		} {
-			if bindQuery(req.ProtoReflect(), string(data)) == nil {
+			if bindQuery(req.ProtoReflect(), string(data), isBrowserParameter) == nil {
 				if _, err := protojson.Marshal(req); err != nil {
 					t.Errorf("%T from the query: %v", req, err)
 				}

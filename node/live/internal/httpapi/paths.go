@@ -204,10 +204,10 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 			}
 		}
 	}
-	query := r.URL.RawQuery
+	query, isIgnored := r.URL.RawQuery, isBrowserParameter
 	if p.route != nil {
 		p.route.bind(req)
-		query = cmp.Or(p.route.Query, query)
+		query, isIgnored = cmp.Or(p.route.Query, query), isGoogleParameter
 	}
 	for _, b := range p.binds {
 		parts := make([]string, len(b.names))
@@ -221,7 +221,7 @@ func (p *path) call(r *http.Request) (proto.Message, error) {
 		}
 		req.Set(b.field, protoreflect.ValueOfString(value))
 	}
-	if failure := bindQuery(req, query); failure != nil {
+	if failure := bindQuery(req, query, isIgnored); failure != nil {
 		return nil, p.server.rpc.WireError(failure)
 	}
 	res := p.output.New().Interface()

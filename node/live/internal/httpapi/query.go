@@ -39,10 +39,20 @@ func withTimeout(r *http.Request) (context.Context, context.CancelFunc, *model.E
 	return ctx, cancel, nil
 }
 
+// isBrowserParameter reports whether a query parameter is one that browsers and proxies add.
+func isBrowserParameter(name string) bool { return strings.HasPrefix(name, "_") }
+
+// isGoogleParameter also accepts the system parameters, which Google's clients add to the requests of every API.
+func isGoogleParameter(name string) bool {
+	system := []string{"access_token", "alt", "callback", "fields", "key", "oauth_token", "prettyPrint", "quotaUser",
+		"uploadType", "upload_protocol", "userIp", "userProject"}
+	return isBrowserParameter(name) || strings.HasPrefix(name, "$") || slices.Contains(system, name)
+}
+
 // bindQuery sets fields of req from a URL query. A parameter has the proto or JSON name of
 // its field and must agree with the path and the body. One that names no field is an error, because a
-// misspelled dry_run or partitions would widen the request. A leading _ marks those of browsers and proxies.
-func bindQuery(req protoreflect.Message, rawQuery string) *model.Error {
+// misspelled dry_run or partitions would widen the request, unless isIgnored accepts it.
+func bindQuery(req protoreflect.Message, rawQuery string, isIgnored func(name string) bool) *model.Error {
 	if rawQuery == "" {
 		return nil
 	}
@@ -57,7 +67,7 @@ func bindQuery(req protoreflect.Message, rawQuery string) *model.Error {
 		if field == nil {
 			field = fields.ByTextName(first)
 		}
-		if field == nil && strings.HasPrefix(name, "_") {
+		if field == nil && isIgnored(name) {
 			continue
 		}
 		if field == nil {

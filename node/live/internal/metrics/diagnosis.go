@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"slices"
+
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/diagnosis"
@@ -31,7 +33,9 @@ func reportDiagnosis(to engine.Sink, r *call.GetSubscriptionResult, pushBlockedB
 	paused := to.Gauge("tapedeck_subscription_paused_seconds", "Duration of the current pause, or 0.", "subscription")
 	paused(health.Pause.For.Seconds(), ref)
 	open := to.Gauge("tapedeck_subscription_breaker_open", "1 while the circuit breaker is open.", "subscription")
-	open(engine.One(health.Breaker.State == call.BreakerOpen), ref)
+	isOpenForMember := slices.ContainsFunc(r.Description.Members,
+		func(m call.MemberState) bool { return m.Health.IsBreakerOpen })
+	open(engine.One(health.Breaker.State == call.BreakerOpen || isOpenForMember), ref)
 	letters := to.Counter("tapedeck_subscription_dead_letters_total", "Dead letters of a subscription.", "subscription")
 	letters(float64(health.DeadLetters), ref)
 	if r.Subscription.Settings.Automatic == model.On {

@@ -201,7 +201,7 @@ func TestEndpointOutageIsDiagnosedAsFailing(t *testing.T) {
 			state       tapedeckv1.PushState
 			deadLetters uint64
 		}{
-			{http.StatusTooManyRequests, tapedeckv1.PushState_PUSH_STATE_FAILING, 0},
+			{http.StatusTooManyRequests, tapedeckv1.PushState_PUSH_STATE_PAUSED, 0},
 			{http.StatusBadGateway, tapedeckv1.PushState_PUSH_STATE_PAUSED, call.BreakerBudget},
 		} {
 			status := outage.status

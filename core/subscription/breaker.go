@@ -109,9 +109,10 @@ func (b *breaker) isOpenFor(m *memberRecord) bool {
 	return letters+m.proposed >= call.BreakerBudget
 }
 
-// isFailingAlone reports whether a member's own breaker is open, and it has failed lately.
+// isFailingAlone reports whether a member's own breaker is open, and it has failed lately. Failures in an outage
+// that has ended say nothing of the member.
 func (b *breaker) isFailingAlone(now model.Mono, m *memberRecord) bool {
-	isRecent := m.excusedAt != 0 && now < m.excusedAt.Add(call.OutcomeWindow)
+	isRecent := m.excusedAt > b.voidAt && now < m.excusedAt.Add(call.OutcomeWindow)
 	return isRecent && b.isOpenFor(m) && !b.isOpen()
 }
 

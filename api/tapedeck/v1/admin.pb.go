@@ -1562,7 +1562,7 @@ type UpdateTopicRequest struct {
 	// Cannot be combined with replicas. A change from the compact policy fails with FAILED_PRECONDITION if
 	// messages exceed a retention limit that this request does not set.
 	Cleanup *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// Makes a change of partitions or cleanup although it would reorder or delete messages.
+	// Makes a change of partitions, retention or cleanup although it would reorder or delete messages.
 	Force         bool `protobuf:"varint,9,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -172,7 +172,8 @@ func outage(c *cluster) {
 	in.handler = failAll
 	in.allowed = []diagnosis.Cause{diagnosis.Failing}
 	isOpen := func() bool { return in.subscription().Description.Health.Breaker.State == call.BreakerOpen }
-	in.within(3*slack, "the breaker opens", isOpen)
+	// With one partition or key, the messages use their attempts one after another.
+	in.within(call.BreakerBudget*2*time.Second+slack, "the breaker opens", isOpen)
 	in.awaitAlarm(diagnosis.Failing, slack)
 	in.wait(in.rand.Between(0, 20*time.Second))
 	in.maybeFailOver()

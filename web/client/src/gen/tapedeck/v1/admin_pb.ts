@@ -878,7 +878,7 @@ export type UpdateTopicRequest = Message<"tapedeck.v1.UpdateTopicRequest"> & {
   cleanup?: Cleanup | undefined;
 
   /**
-   * Makes a change of partitions or cleanup although it would reorder or delete messages.
+   * Makes a change of partitions, retention or cleanup although it would reorder or delete messages.
    *
    * @generated from field: bool force = 9;
    */

@@ -153,7 +153,9 @@ func (t *Table) Regressions(name string, baselines []*Table) (problems []string)
 		if isWorse(time.Duration(own.Repeats)*c.Job, time.Duration(base.Repeats)*c.Job) {
 			problems = append(problems, fmt.Sprintf("%d repeats; on %s %d", own.Repeats, system, base.Repeats))
 		}
-		if 100*own.Unseen > (100+tolerancePercent)*base.Unseen {
+		// Google's libraries nack their buffers when they stop, and those nacks count, as in Google's service.
+		nacksBuffers := strings.Contains(name, "/google-")
+		if !nacksBuffers && 100*own.Unseen > (100+tolerancePercent)*base.Unseen {
 			problems = append(problems, fmt.Sprintf("%d unseen dead letters; on %s %d", own.Unseen, system, base.Unseen))
 		}
 	}

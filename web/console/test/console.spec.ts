@@ -412,34 +412,35 @@ test("a failing subscription shows its circuit breaker, and a skip without dead 
   await client.admin.createSubscription({ topic: "mails", name: "send", mode: Mode.SHARED });
   await publish("mails", range(20));
   await open(page, "/subscriptions/mails/send");
-  await button(page, "Edit").click();
-  await page.getByRole("dialog").getByLabel("Circuit breaker").selectOption("on");
-  await button(page, "Save").click();
-  await expect(stat(page, "State")).toHaveText("Closed");
-
-  const worker = client.subscribe("mails/send", { member: "mailer", onError() {} });
-  const running = worker.run(() => Promise.reject(new Error("the mail server is down")));
-  await expect(page.getByRole("alert")).toContainText("circuit breaker is open, last error: the mail server is down");
-  await expect(stat(page, "State")).toHaveText("Open");
-  await expect(page.locator(".good")).toHaveCount(0);
-  await expectBothWidths(page, "failing");
-
   await button(page, "Skip message").click();
   await expect(button(page, "Discard")).toBeDisabled();
-  // In an outage, the diagnosis suggests no message.
   await page.getByRole("dialog").getByLabel("Partition", { exact: true }).fill("0");
   await page.getByRole("dialog").getByLabel("Offset", { exact: true }).fill("0");
   await page.getByLabel("Discard the message").check();
   await button(page, "Discard").click();
   await expect(page.getByRole("status")).toContainText("Discarded offset");
   await expect(stat(page, "Discarded")).toHaveText("1");
+
   await client.admin.createTopic({ name: "mails.dead" });
   await client.admin.updateSubscription({
     subscription: "mails/send",
-    maxDeliveryAttempts: 50,
+    maxDeliveryAttempts: 2,
     deadLetterTopic: "mails.dead",
   });
+  await expect(stat(page, "State")).toHaveText("Closed");
   await expect(stat(page, "Dead-letter budget")).toHaveText("10 until a message succeeds");
+
+  const worker = client.subscribe("mails/send", { member: "mailer", onError() {} });
+  const running = worker.run(() => Promise.reject(new Error("the mail server is down")));
+  await expect(page.getByRole("alert")).toContainText("no more dead letters, last error: the mail server is down");
+  await expect(stat(page, "State")).toHaveText("Open");
+  await expect(page.locator(".good")).toHaveCount(0);
+  await expectBothWidths(page, "failing");
+
+  await button(page, "Edit").click();
+  await page.getByRole("dialog").getByLabel("Circuit breaker").selectOption("off");
+  await button(page, "Save").click();
+  await expect(stat(page, "Dead-letter budget")).toHaveCount(0);
   await Promise.all([worker.close(), running]);
 });
 

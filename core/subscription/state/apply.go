@@ -294,7 +294,9 @@ func (s *Subscription) lapse(l Lapse, why Reason, out *Outcome) (ended bool, err
 	if part.fence != l.Fence {
 		return false, s.FencedAt(l.Fence, l.Partition)
 	}
-	if !part.IsAcked(l.Offset) && part.Attempts(l.Offset) != l.Before {
+	attempts := part.Attempts(l.Offset)
+	wereGivenBack := why.Budget > 0 && attempts < l.Before // the breaker has closed since the proposal
+	if !part.IsAcked(l.Offset) && attempts != l.Before && !wereGivenBack {
 		return true, nil
 	}
 	at := Place{l.Partition, l.Offset}

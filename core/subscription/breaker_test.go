@@ -232,6 +232,31 @@ func TestABrokenOwnerGivesUpItsPartitionForAWhile(t *testing.T) {
 	}
 }
 
+func TestANackThatFollowsTheClosingAckCounts(t *testing.T) {
+	const partitions = budget + 2
+	b := controlBench(t, partitions, model.SubscriptionSettings{CircuitBreaker: model.On, MaxAttempts: 2})
+	g := b.pull("a", 0, 1).Generation
+	nack := func(p model.Partition) {
+		must[*call.Acked](b, &call.NackCursors{Target: target(), Member: "a", Generation: g, Offsets: at(p, 0)})
+	}
+	for p := range model.Partition(partitions) {
+		nack(p)
+	}
+	b.pass(time.Second)
+	b.pull("a", 0, 1)
+	for p := range model.Partition(budget) {
+		nack(p + 2)
+	}
+	b.wantBreaker(call.BreakerOpen, 0)
+
+	b.machine().scope(b.machine().state.Subscription(b.nextID)).resetBreaker(b.Host)
+	b.sendNack("a", g, 0)
+	b.Settle()
+	if f := b.machine().state.Subscription(b.nextID).Partition(0).Failure(0); f.Failures() != 2 {
+		t.Errorf("%d of 2 failures are recorded", f.Failures())
+	}
+}
+
 func TestPacedRetriesReachEveryOrderedPartition(t *testing.T) {
 	const partitions = budget + 3
 	b := controlBench(t, partitions, model.SubscriptionSettings{CircuitBreaker: model.On, MaxAttempts: 1})

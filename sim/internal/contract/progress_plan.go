@@ -84,7 +84,7 @@ func drawProgressPlan(s *random.Stream, seed uint64) progressPlan {
 	case 3:
 		p.hasHotKey = p.settings.KeyOrdered && p.job >= time.Second
 	case 4:
-		random.Pick(s, p.favorBrokenWorker, p.favorBrokenWorker, p.favorStalledWorker, p.favorStalledWorker,
+		random.Pick(s, p.favorBrokenWorker, p.favorBrokenOwner, p.favorStalledWorker, p.favorStalledWorker,
 			p.favorRecoveringWorker)(s)
 	}
 	return p
@@ -136,6 +136,20 @@ func (p *progressPlan) favorBrokenWorker(s *random.Stream) {
 	p.load = random.Pick(s, 30, 100)
 	p.badEvery = 0
 	p.opening = &progressEvent{name: "a worker breaks", run: (*progressRun).breakWorker}
+}
+
+// favorBrokenOwner does so in ordered mode, for long enough that the worker must lose its partitions.
+func (p *progressPlan) favorBrokenOwner(s *random.Stream) {
+	p.favorBrokenWorker(s)
+	p.settings.Mode = model.ModeOrdered
+	p.settings.KeyOrdered = false
+	p.partitions = p.workers
+	p.keys = max(p.keys, p.partitions)
+	p.job = time.Second
+	p.opening = &progressEvent{name: "an owner breaks", run: func(r *progressRun) {
+		r.breakWorker()
+		r.observe(time.Minute)
+	}}
 }
 
 // favorRecoveringWorker makes one worker fail a burst of long jobs and then work again, while the others are busy.

@@ -26,10 +26,6 @@ func (b *bench) described() *call.Description {
 	return must[*call.Description](b, &call.Describe{Target: target()})
 }
 
-func (b *bench) attemptsOf(p model.Partition, o model.Offset) uint32 {
-	return b.machine().state.Subscription(b.nextID).Partition(p).Attempts(o)
-}
-
 func offsets(from, to model.Offset) (all []model.Offset) {
 	for o := from; o < to; o++ {
 		all = append(all, o)

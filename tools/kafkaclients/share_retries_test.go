@@ -68,7 +68,7 @@ func (c *cluster) outlastOutage(jobs int, outage time.Duration) (int, *tapedeckv
 	began := time.Now()
 	s := c.finishedJobs(3)
 	c.t.Logf("%d releases; finished %.1f s after the outage, with %d dead letters and %d dropped", releases.Load(),
-		time.Since(began).Seconds(), s.GetDeadLettered(), s.GetDiscarded())
+		time.Since(began).Seconds(), s.GetDeadLetters(), s.GetDiscarded())
 	return len(slices.Compact(slices.Sorted(slices.Values(accepted.values())))), s
 }
 
@@ -86,7 +86,7 @@ func TestIntegrationShareRetries(t *testing.T) {
 		c.createJobs(3)
 		c.setDeadLetterTopic()
 		accepted, s := c.outlastOutage(100, 10*time.Second)
-		if letters := int(s.GetDeadLettered()); letters > 10 || accepted+letters != 100 {
+		if letters := int(s.GetDeadLetters()); letters > 10 || accepted+letters != 100 {
 			t.Errorf("%d of 100 jobs were accepted, and %d are dead letters", accepted, letters)
 		}
 	})
@@ -109,8 +109,8 @@ func badJobsBecomeDeadLetters(t *testing.T) {
 	}
 	s := c.finishedJobs(3)
 	state := s.GetBreaker().GetState()
-	if s.GetDeadLettered() != 20 || state != tapedeckv1.BreakerState_BREAKER_STATE_CLOSED {
-		t.Errorf("20 bad jobs made %d dead letters, and the breaker is %v", s.GetDeadLettered(), state)
+	if s.GetDeadLetters() != 20 || state != tapedeckv1.BreakerState_BREAKER_STATE_CLOSED {
+		t.Errorf("20 bad jobs made %d dead letters, and the breaker is %v", s.GetDeadLetters(), state)
 	}
 }
 

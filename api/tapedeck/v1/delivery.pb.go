@@ -142,6 +142,8 @@ const (
 	BreakerState_BREAKER_STATE_CLOSED BreakerState = 1
 	// Each member gets one retry a second, and failures use no attempts unless their messages are proven bad.
 	BreakerState_BREAKER_STATE_OPEN BreakerState = 2
+	// Only nodes of release 0.7.0 and earlier report it.
+	BreakerState_BREAKER_STATE_RECOVERING BreakerState = 3
 )
 
 // Enum value maps for BreakerState.
@@ -150,11 +152,13 @@ var (
 		0: "BREAKER_STATE_UNSPECIFIED",
 		1: "BREAKER_STATE_CLOSED",
 		2: "BREAKER_STATE_OPEN",
+		3: "BREAKER_STATE_RECOVERING",
 	}
 	BreakerState_value = map[string]int32{
 		"BREAKER_STATE_UNSPECIFIED": 0,
 		"BREAKER_STATE_CLOSED":      1,
 		"BREAKER_STATE_OPEN":        2,
+		"BREAKER_STATE_RECOVERING":  3,
 	}
 )
 
@@ -862,6 +866,8 @@ type BreakerStatus struct {
 	State BreakerState           `protobuf:"varint,1,opt,name=state,proto3,enum=tapedeck.v1.BreakerState" json:"state,omitempty"`
 	// Set only while it is open.
 	OpenFor *durationpb.Duration `protobuf:"bytes,2,opt,name=open_for,json=openFor,proto3" json:"open_for,omitempty"`
+	// Only nodes of release 0.7.0 and earlier set it.
+	NextProbeIn *durationpb.Duration `protobuf:"bytes,3,opt,name=next_probe_in,json=nextProbeIn,proto3" json:"next_probe_in,omitempty"`
 	// How many more messages that are not proven bad may be dead-lettered before one succeeds.
 	DeadLettersLeft uint32 `protobuf:"varint,4,opt,name=dead_letters_left,json=deadLettersLeft,proto3" json:"dead_letters_left,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -908,6 +914,13 @@ func (x *BreakerStatus) GetState() BreakerState {
 func (x *BreakerStatus) GetOpenFor() *durationpb.Duration {
 	if x != nil {
 		return x.OpenFor
+	}
+	return nil
+}
+
+func (x *BreakerStatus) GetNextProbeIn() *durationpb.Duration {
+	if x != nil {
+		return x.NextProbeIn
 	}
 	return nil
 }
@@ -1133,11 +1146,12 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1c\n" +
-	"\tprincipal\x18\x03 \x01(\tR\tprincipal\"\xb7\x01\n" +
+	"\tprincipal\x18\x03 \x01(\tR\tprincipal\"\xe1\x01\n" +
 	"\rBreakerStatus\x12/\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x19.tapedeck.v1.BreakerStateR\x05state\x124\n" +
-	"\bopen_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aopenFor\x12*\n" +
-	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeftJ\x04\b\x03\x10\x04R\rnext_probe_in\"\x8f\x03\n" +
+	"\bopen_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aopenFor\x12=\n" +
+	"\rnext_probe_in\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnextProbeIn\x12*\n" +
+	"\x11dead_letters_left\x18\x04 \x01(\rR\x0fdeadLettersLeft\"\x8f\x03\n" +
 	"\x0fConsumerRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12+\n" +
 	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
@@ -1173,11 +1187,12 @@ const file_tapedeck_v1_delivery_proto_rawDesc = "" +
 	"\x17DIAGNOSIS_CAUSE_BLOCKED\x10\r\x12\x1e\n" +
 	"\x1aDIAGNOSIS_CAUSE_DISCARDING\x10\x0e\x12\x1b\n" +
 	"\x17DIAGNOSIS_CAUSE_REFUSED\x10\x0f\x12\x18\n" +
-	"\x14DIAGNOSIS_CAUSE_LOST\x10(*\x7f\n" +
+	"\x14DIAGNOSIS_CAUSE_LOST\x10(*}\n" +
 	"\fBreakerState\x12\x1d\n" +
 	"\x19BREAKER_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BREAKER_STATE_CLOSED\x10\x01\x12\x16\n" +
-	"\x12BREAKER_STATE_OPEN\x10\x02\"\x04\b\x03\x10\x03*\x18BREAKER_STATE_RECOVERING2\xd6\x03\n" +
+	"\x12BREAKER_STATE_OPEN\x10\x02\x12\x1c\n" +
+	"\x18BREAKER_STATE_RECOVERING\x10\x032\xd6\x03\n" +
 	"\x0fDeliveryService\x12\x99\x01\n" +
 	"\x11PauseSubscription\x12%.tapedeck.v1.PauseSubscriptionRequest\x1a&.tapedeck.v1.PauseSubscriptionResponse\"5\x82\xd3\xe4\x93\x02/:\x01*\"*/v1/subscriptions/{subscription=*/*}/pause\x12\x9d\x01\n" +
 	"\x12ResumeSubscription\x12&.tapedeck.v1.ResumeSubscriptionRequest\x1a'.tapedeck.v1.ResumeSubscriptionResponse\"6\x82\xd3\xe4\x93\x020:\x01*\"+/v1/subscriptions/{subscription=*/*}/resume\x12\x86\x01\n" +
@@ -1226,18 +1241,19 @@ var file_tapedeck_v1_delivery_proto_depIdxs = []int32{
 	15, // 7: tapedeck.v1.Pause.end_time:type_name -> google.protobuf.Timestamp
 	1,  // 8: tapedeck.v1.BreakerStatus.state:type_name -> tapedeck.v1.BreakerState
 	14, // 9: tapedeck.v1.BreakerStatus.open_for:type_name -> google.protobuf.Duration
-	14, // 10: tapedeck.v1.ConsumerRefusal.age:type_name -> google.protobuf.Duration
-	2,  // 11: tapedeck.v1.DeliveryService.PauseSubscription:input_type -> tapedeck.v1.PauseSubscriptionRequest
-	4,  // 12: tapedeck.v1.DeliveryService.ResumeSubscription:input_type -> tapedeck.v1.ResumeSubscriptionRequest
-	6,  // 13: tapedeck.v1.DeliveryService.SkipMessage:input_type -> tapedeck.v1.SkipMessageRequest
-	3,  // 14: tapedeck.v1.DeliveryService.PauseSubscription:output_type -> tapedeck.v1.PauseSubscriptionResponse
-	5,  // 15: tapedeck.v1.DeliveryService.ResumeSubscription:output_type -> tapedeck.v1.ResumeSubscriptionResponse
-	8,  // 16: tapedeck.v1.DeliveryService.SkipMessage:output_type -> tapedeck.v1.SkipMessageResponse
-	14, // [14:17] is the sub-list for method output_type
-	11, // [11:14] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	14, // 10: tapedeck.v1.BreakerStatus.next_probe_in:type_name -> google.protobuf.Duration
+	14, // 11: tapedeck.v1.ConsumerRefusal.age:type_name -> google.protobuf.Duration
+	2,  // 12: tapedeck.v1.DeliveryService.PauseSubscription:input_type -> tapedeck.v1.PauseSubscriptionRequest
+	4,  // 13: tapedeck.v1.DeliveryService.ResumeSubscription:input_type -> tapedeck.v1.ResumeSubscriptionRequest
+	6,  // 14: tapedeck.v1.DeliveryService.SkipMessage:input_type -> tapedeck.v1.SkipMessageRequest
+	3,  // 15: tapedeck.v1.DeliveryService.PauseSubscription:output_type -> tapedeck.v1.PauseSubscriptionResponse
+	5,  // 16: tapedeck.v1.DeliveryService.ResumeSubscription:output_type -> tapedeck.v1.ResumeSubscriptionResponse
+	8,  // 17: tapedeck.v1.DeliveryService.SkipMessage:output_type -> tapedeck.v1.SkipMessageResponse
+	15, // [15:18] is the sub-list for method output_type
+	12, // [12:15] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_delivery_proto_init() }

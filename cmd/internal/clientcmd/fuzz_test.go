@@ -16,7 +16,7 @@ func FuzzImport(f *testing.F) {
 	f.Add([]byte("\xff\xfea\x00\n\x00\x3d\xd8\x00\xde"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, format := range []string{"jsonl", "lines", "raw", "binary"} {
-			c := &pubCmd{Format: format, maxBytes: 1 << 10}
+			c := &pubCmd{Format: format, maxBytes: 1 << 10, lines: &lineLedger{}}
 			_ = c.readMessages(bytes.NewReader(data), func(m inputMessage) error { // most input is invalid
 				line, err := json.Marshal(struct {
 					Topic string `json:"topic"`

@@ -33,7 +33,7 @@ type pubCmd struct {
 	partitions     uint32 // of the topic; 0 if unknown
 	isCheckedFirst bool   // all input is parsed before any is published
 	inputTopic     string // the topic that earlier lines have named
-	lines          lineLedger
+	lines          *lineLedger
 }
 
 // inputMessage is a message that pub has read.
@@ -59,6 +59,7 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return errors.New("--tombstone takes either --key or an input of keys, without --key-separator; " +
 			`in --format jsonl, write "tombstone":true`)
 	}
+	c.lines = &lineLedger{}
 	err := c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {
 			return err

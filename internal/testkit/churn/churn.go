@@ -42,7 +42,7 @@ type Config struct {
 	Retention time.Duration
 	// Lifetime is that of tokens, tombstones and unused temporary subscriptions, and the delay of reminders.
 	Lifetime time.Duration
-	// CleansUp makes clients delete their Kafka groups and share groups, which otherwise must expire.
+	// CleansUp makes clients delete their consumer groups, which otherwise must expire.
 	CleansUp bool
 }
 

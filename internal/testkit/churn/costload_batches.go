@@ -150,7 +150,7 @@ func (t *CostTarget) deadLetter(ctx context.Context, topic string, count int) er
 	if err := t.createTopic(ctx, dead); err != nil {
 		return err
 	}
-	settings := fmt.Sprintf(`,"maxDeliveryAttempts":1,"deadLetterTopic":%q`, dead)
+	settings := fmt.Sprintf(`,"maxDeliveryAttempts":1,"disableCircuitBreaker":true,"deadLetterTopic":%q`, dead)
 	if err := t.worker("dead-letter", settings, "Nack")(ctx, topic, count); err != nil {
 		return err
 	}

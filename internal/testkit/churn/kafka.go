@@ -95,6 +95,10 @@ func (l *Load) deleteIfCleaningUp(ctx context.Context, group string) error {
 	if !l.cfg.CleansUp {
 		return nil
 	}
+	return l.deleteGroup(ctx, group)
+}
+
+func (l *Load) deleteGroup(ctx context.Context, group string) error {
 	return l.withKafka(ctx, func(k *kafkaConn) {
 		request := &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{group}}
 		for _, g := range call[*kmsg.DeleteGroupsResponse](k, request).Groups {

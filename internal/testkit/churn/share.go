@@ -34,7 +34,7 @@ func (l *Load) pack(ctx context.Context, _ *client.Client) error {
 func (l *Load) useTemporaryShareGroup(ctx context.Context, _ *client.Client) error {
 	group := l.newName("share")
 	err := l.shareOrders(ctx, group, func([][]byte) bool { return false })
-	return errors.Join(err, l.deleteIfCleaningUp(ctx, group))
+	return errors.Join(err, l.deleteGroup(ctx, group)) // it would never expire
 }
 
 // shareOrders joins a share group, accepts the values of each fetch until handle returns false, and leaves.

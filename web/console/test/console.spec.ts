@@ -355,6 +355,7 @@ test("see a stuck message, pause, resume and skip it", async ({ page }) => {
     "Stuck after": "1s",
     "Maximum backlog wait": "90s",
   });
+  await page.getByRole("dialog").getByLabel("Circuit breaker").selectOption("off");
   await screenshot(page, "create-subscription");
   await button(page, "Create").click();
   await expect(page.getByRole("note").filter({ hasText: "Check the new settings" })).toContainText("outage");
@@ -861,7 +862,7 @@ test("a push subscription shows its endpoint's failure and can become a pull sub
     await fillDialog(page, "Create subscription", { Topic: "hooks", Name: "push", "Push URL": url });
     await page.getByRole("dialog").getByRole("combobox", { name: "Mode" }).selectOption("key");
     await button(page, "Create").click();
-    await expect(page.getByRole("main")).toContainText("The endpoint is failing: HTTP 503");
+    await expect(page.getByRole("main")).toContainText("The last request failed: HTTP 503");
     await expect(page.getByRole("main")).not.toContainText("hidden");
     await screenshot(page, "push", true);
     await expectToFit(page);

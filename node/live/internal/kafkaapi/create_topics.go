@@ -29,7 +29,7 @@ func (r *request) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateT
 		var err *kafka.Error
 		switch {
 		case mentions[out.Topic] > 1:
-			err = kafka.Errorf(kafka.InvalidRequest, "the request names the topic more than once")
+			err = errRepeatedTopic
 		case i >= maxDescribed:
 			err = errTooManyDescribed
 		default:

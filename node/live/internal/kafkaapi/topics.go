@@ -12,6 +12,8 @@ import (
 var errAssignment = kafka.Errorf(kafka.InvalidReplicaAssignment,
 	"Tapedeck places replicas itself; give only the partition count and the replication factor")
 
+var errRepeatedTopic = kafka.Errorf(kafka.InvalidRequest, "the request names the topic more than once")
+
 func adminError(err *model.Error) *kafka.Error {
 	if err == nil {
 		return nil
@@ -35,9 +37,17 @@ func (r *request) apply(topic string, change call.Request, validateOnly bool) *k
 
 func (r *request) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
 	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(req.Topics))
+	mentions := map[string]int{}
+	for _, t := range req.Topics {
+		mentions[t.Topic]++
+	}
 	parallel(len(req.Topics), func(i int) {
 		out := &resp.Topics[i]
 		out.Topic = req.Topics[i].Topic
+		if mentions[out.Topic] > 1 {
+			out.ErrorCode, out.ErrorMessage = r.fail(errRepeatedTopic)
+			return
+		}
 		out.ErrorCode, out.ErrorMessage = r.fail(r.addPartitions(&req.Topics[i], req.ValidateOnly))
 	})
 }

@@ -101,6 +101,9 @@ var notDrawn = map[string]string{
 	"UpdateTopic.Settings.TimestampType": "the lookups workload",
 	"CreateTopic.Settings.TimestampType": "the comparison with Kafka",
 
+	"Admin.CheckOnly":              "the tests of the Kafka listener",
+	"Publish.KeyHash":              "the tests of the clients",
+	"PublishBatch.KeyHash":         "the tests of the clients",
 	"DismissDeadLetters.Partition": "Redrive.Partition, which takes the same path",
 	"Redrive.Start":                "the contract of lost dead letters, and the tests of the CLI",
 

@@ -227,7 +227,7 @@ func failing(c *testCase) {
 }
 
 func openBreaker(c *testCase) {
-	c.cli("update", c.createDeadLetterTopic(c.t, c.topic.name+".dead"))
+	c.cli("update", c.createDeadLetterTopic(c.t, c.topic.name+".dead")+" --circuit-breaker")
 	want := finding{cause: "failing", alarm: true, alert: alertFailing, after: time.Second, namesMember: true,
 		lastError: c.reported(errOutage), summary: "circuit breaker is open"}
 	onset := c.startOutage()

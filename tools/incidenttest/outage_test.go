@@ -151,7 +151,7 @@ func (c *calls) record(number int, isDown *atomic.Bool) error {
 func (o *outage) consume(s *subscription, m mode, isReady func()) {
 	t := s.t
 	deadLetterTopic := strings.ReplaceAll(s.ref, "/", ".") + ".dead"
-	s.cli("update", o.createDeadLetterTopic(t, deadLetterTopic))
+	s.cli("update", o.createDeadLetterTopic(t, deadLetterTopic)+" --circuit-breaker") // Pub/Sub clients start without
 	seen := &calls{handledAt: map[int]time.Time{}}
 	stop := s.consume(func(_ context.Context, number int) error { return seen.record(number, &o.isDown) })
 	o.subscriptions.Add(1)

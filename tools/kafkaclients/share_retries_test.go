@@ -118,7 +118,7 @@ func deletedDeadLetterTopicIsNamed(t *testing.T) {
 	c := start(t, false)
 	c.createJobs(1)
 	c.setDeadLetterTopic()
-	check(t, c.CLI().RunAll(c.context(), "topic delete jobs.dead --yes"))
+	check(t, c.CLI().RunAll(c.context(), "topic delete jobs.dead --force"))
 	c.acknowledgeWithFranz(func(int) kgo.AckStatus { return kgo.AckAccept })
 
 	const cause = `"jobs.dead" of group "workers" does not exist`

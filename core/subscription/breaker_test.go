@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -90,6 +91,28 @@ func TestAnOpenBreakerPacesRetriesButNoUntriedMessages(t *testing.T) {
 		t.Fatalf("%d retries after the interval", got)
 	}
 	b.wantExhausted(budget)
+}
+
+// Google's libraries run a key's later messages after a nack. Those would add to the load, and could overtake the retry.
+func TestAPacedRetryComesWithoutTheLaterMessagesOfItsKey(t *testing.T) {
+	settings := sharedWithBreaker(1)
+	settings.KeyOrdered = true
+	b := controlBench(t, 1, settings)
+	log := testLog{end: budget + 1, key: func(o model.Offset) string { return fmt.Sprint(min(o, budget)) }}
+	b.giveBack("a", b.pullFrom(log, "a", 100), 0, offsets(0, log.end)...)
+	b.wantBreaker(call.BreakerOpen, 0)
+
+	log.end += 20
+	b.pass(retryInterval)
+	retry := b.pullFrom(log, "a", 100)
+	b.wantGave(retry, got{budget, 1})
+	b.wantGave(b.pullFrom(log, "a", 100))
+	b.ackEach("a", retry.Generation, budget)
+	head := gave(b.pullFrom(log, "a", 100))
+	rest := gave(b.pullFrom(log, "a", 100))
+	if len(head)+len(rest) != 20 {
+		t.Fatalf("the closed breaker gave %v and %v; want the other 20", head, rest)
+	}
 }
 
 func TestTheCountSurvivesAFailoverAndASnapshot(t *testing.T) {

@@ -26,6 +26,15 @@ var unlimitedCredit = credit{messages: unlimited, bytes: unlimited, retries: unl
 // isPaced reports whether an open breaker limits the retries.
 func (c *credit) isPaced() bool { return c.retries != unlimited }
 
+// keyLimit returns how many messages of one key a member may hold, or 0 for any number. A paced retry comes alone,
+// because Google's libraries run a key's later messages even after a nack.
+func (c *credit) keyLimit(own call.FlowControl) int {
+	if c.isPaced() {
+		return 1
+	}
+	return int(own.PerKey())
+}
+
 // pullLimits are those that a pull states itself.
 type pullLimits struct {
 	inFlight uint32         // 0: none

@@ -167,6 +167,7 @@ func (r *progressRun) skipOldest() {
 	for m := range r.monitor.Unsettled {
 		q := &call.SkipMessage{Subscription: sub, PartitionOffset: m.PartitionOffset,
 			Discard: r.plan.settings.MaxAttempts == 0}
+		r.monitor.breakerMayClose()
 		// It is refused if the message was acked or dead-lettered meanwhile.
 		if err := r.try(q).err; err != nil {
 			r.failed("the skip", err, model.FailedPrecondition)

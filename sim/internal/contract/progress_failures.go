@@ -77,6 +77,9 @@ func (m *progressMonitor) breakerIsOpen() {
 	}
 }
 
+// breakerMayClose reports that a skip is about to be sent.
+func (m *progressMonitor) breakerMayClose() { m.outage.openSince = 0 }
+
 func (m *progressMonitor) noteSuccess(w *progressMember, msg *progressMessage) {
 	now, o := m.cfg.Now(), &m.outage
 	w.failedCalls = 0

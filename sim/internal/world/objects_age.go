@@ -130,7 +130,7 @@ func (b *Objects) checkAge(g model.GroupID, passed time.Duration) {
 		}
 		return
 	}
-	if n.Paused {
+	if n.Paused || n.cpu.blocked { // its loop answers no scrape, so it reports no age
 		return
 	}
 

@@ -1,6 +1,8 @@
 package authtest
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,7 +27,8 @@ func TestACLsAllowEveryKafkaAPI(t *testing.T) {
 	c := startKafka(t)
 	ann := c.user("ann", "kafka_all *", "kafka_all group:*", "kafka_all cluster:kafka-cluster")
 	conn := c.login(ann)
-	for key, rule := range kafkaRules {
+	for _, key := range slices.Sorted(maps.Keys(kafkaRules)) { // later rows expect the record of Produce
+		rule := kafkaRules[key]
 		if rule.allowed == open {
 			continue
 		}

@@ -19,11 +19,15 @@ func TestTailFollowsQuotaAndPermission(t *testing.T) {
 	check(t, c.admin.SetQuota(ctx, &tapedeckv1.Quota{Principal: "alice", ConsumeBytesPerSecond: 1}), success)
 	tail := must(c.client(client.Config{Token: token}).Tail(ctx, &tapedeckv1.TailRequest{Topic: "t"}))
 	tail.OnTrouble = func(err error) { t.Log(err) }
-	for range 2 {
-		must(c.caller(0, token, "").call("Publish", `{"topic":"t","messages":[{"payload":"`+strings.Repeat("A", 4000)+`"}]}`))
-	}
 	metrics := func() string {
 		return must(c.client(client.Config{Token: monitorToken}).Metrics(ctx, c.Addresses()[0]))
+	}
+	// The stream that has found the start could otherwise read a message, and use up the quota of the next one.
+	eventually(t, "the first stream has ended", func() bool {
+		return strings.Contains(metrics(), `tapedeck_tail_streams{node="n1"} 0`)
+	})
+	for range 2 {
+		must(c.caller(0, token, "").call("Publish", `{"topic":"t","messages":[{"payload":"`+strings.Repeat("A", 4000)+`"}]}`))
 	}
 	var last error
 	for m, err := range tail.Messages(ctx) {

@@ -110,6 +110,7 @@ func (c *Conn) Close() error {
 		if c.writeErr == nil && c.tls.CloseWrite() == nil && c.SetWriteDeadline(time.Time{}) == nil {
 			c.socket.tryFlush()
 		}
+		c.socket.discard()
 		c.writeErr = net.ErrClosed
 		c.writing.Unlock()
 	}

@@ -115,3 +115,11 @@ func (s *socket) tryFlush() bool {
 	s.out = nil
 	return true
 }
+
+// discard drops the unsent records. A connection whose peer has closed first would otherwise keep their buffer.
+func (s *socket) discard() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	release(s.out)
+	s.out = nil
+}

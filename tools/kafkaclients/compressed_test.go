@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -110,8 +111,11 @@ func TestIntegrationEveryCodecReachesEveryReader(t *testing.T) {
 	}
 	check(t, c.Connect()) // clients refuse another cluster
 	check(t, c.Start(c.context()))
-	// The backup can have push subscriptions, each of which is a warning.
-	check(t, cli.RunAll(c.context(), "restore --take-ownership --accept-warnings --from "+store))
+	// Each push subscription in the backup is a warning, which sets the exit code.
+	err := cli.RunAll(c.context(), "restore --take-ownership --accept-warnings --from "+store)
+	if err != nil && !strings.Contains(err.Error(), "its only warnings are about push subscriptions") {
+		t.Fatal(err)
+	}
 	readAll("restored")
 }
 

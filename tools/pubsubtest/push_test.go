@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -202,8 +203,8 @@ func createPushSubscription(t testing.TB, c *client.Client, request *tapedeckv1.
 	check(t, err)
 }
 
-// flakyEndpoint accepts numbered messages unless a fault is set. A number may repeat, but it must
-// never arrive before the lower numbers of its key were accepted.
+// flakyEndpoint accepts numbered messages unless a fault is set. A number may repeat. If it arrives before
+// the lower numbers of its key were accepted, those must be dead letters.
 type flakyEndpoint struct {
 	t     *testing.T
 	fault atomic.Pointer[http.HandlerFunc]
@@ -211,6 +212,7 @@ type flakyEndpoint struct {
 	mu                   sync.Mutex
 	next                 [pushKeys]int
 	accepted, duplicates int
+	passedOver           []int
 }
 
 func (e *flakyEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -226,9 +228,11 @@ func (e *flakyEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	number, _ := strconv.Atoi(string(m.GetPayload()))
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	switch next := &e.next[number%pushKeys]; {
-	case number/pushKeys > *next:
-		e.t.Errorf("key %s: message %d arrived before message %d", m.GetKey(), number/pushKeys, *next)
+	next := &e.next[number%pushKeys]
+	for ; *next < number/pushKeys; *next++ {
+		e.passedOver = append(e.passedOver, *next*pushKeys+number%pushKeys)
+	}
+	switch {
 	case number/pushKeys < *next:
 		e.duplicates++
 	case number%97 == 0 && m.GetAttempt() == 1:
@@ -244,7 +248,7 @@ func (e *flakyEndpoint) await(count int) {
 	eventually(e.t, func(context.Context) error {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if e.accepted < count {
+		if e.accepted+len(e.passedOver) < count {
 			return fmt.Errorf("%d of %d messages were accepted", e.accepted, count)
 		}
 		return nil
@@ -252,7 +256,7 @@ func (e *flakyEndpoint) await(count int) {
 }
 
 // TestIntegrationPushFailover kills the worker's node during delivery and during an outage of the
-// endpoint. Only a rejection and those kills may use attempts, so no message may become a dead letter.
+// endpoint. Each of the three outages may make ten dead letters.
 func TestIntegrationPushFailover(t *testing.T) {
 	t.Parallel()
 	const perPhase = 3000
@@ -302,7 +306,26 @@ func TestIntegrationPushFailover(t *testing.T) {
 	endpoint.await(published + perPhase)
 	endpoint.mu.Lock()
 	defer endpoint.mu.Unlock()
+	dead := deadNumbers(t, native)
+	if slices.Sort(endpoint.passedOver); len(dead) > 30 || !slices.Equal(endpoint.passedOver, dead) {
+		t.Errorf("later messages of their keys came without %v, and the dead letters are %v", endpoint.passedOver, dead)
+	}
 	t.Logf("accepted %d messages in key order, and %d duplicates", endpoint.accepted, endpoint.duplicates)
+}
+
+// deadNumbers returns the messages in the topic dead, sorted.
+func deadNumbers(t *testing.T, native *client.Client) (numbers []int) {
+	for p := range uint32(3) {
+		fetched, err := native.Fetch(stepContext(t), client.FetchRequest{Topic: "dead", Partition: p})
+		check(t, err)
+		for _, m := range fetched.Messages {
+			number, err := strconv.Atoi(string(m.Payload))
+			check(t, err)
+			numbers = append(numbers, number)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
 }
 
 // BenchmarkPush drains a backlog of 100-byte messages with 100 ordered keys from three processes

@@ -227,12 +227,21 @@ func failing(c *testCase) {
 }
 
 func openBreaker(c *testCase) {
-	c.cli("update", c.createDeadLetterTopic(c.t, c.topic.name+".dead")+" --circuit-breaker")
-	want := finding{cause: "failing", alarm: true, alert: alertFailing, after: time.Second, namesMember: true,
+	dead := c.topic.name + ".dead"
+	c.cli("update", c.createDeadLetterTopic(c.t, dead)+" --circuit-breaker")
+	// The messages take turns, so all of them use their attempts before the first becomes a dead letter.
+	want := finding{cause: "failing", alarm: true, alert: alertFailing, after: 20 * time.Second, namesMember: true,
 		lastError: c.reported(errOutage), summary: "circuit breaker is open"}
 	onset := c.startOutage()
 	c.expect(onset, want)
 	c.watch(onset.Add(controlTime)) // the wait for retries must not count against the consumer
+	letters := c.deadLetters(c.t, dead)
+	if len(letters) != maxDeadLetters {
+		c.t.Errorf("the dead letters are %v; want %d", letters, maxDeadLetters)
+	}
+	for _, number := range letters {
+		c.markHandled(number)
+	}
 	c.finish()
 }
 

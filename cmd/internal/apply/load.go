@@ -27,6 +27,7 @@ type Files struct {
 	// See origin.go.
 	origins, baseNames, parents map[string]bool
 	directoryOrigins            []string
+	places                      []place
 	ruleOrigins                 map[auth.Rule][]string
 }
 
@@ -128,6 +129,7 @@ func (l *loader) read(name, origin string, r io.Reader) {
 	l.origins[origin] = true
 	l.parents[filepath.Dir(origin)] = true
 	l.baseNames[filepath.Base(origin)] = true
+	l.addPlace(origin)
 	text, err := cli.ReadText(r)
 	if err != nil {
 		l.found.addf(source{file: name}, "%v", err)

@@ -30,10 +30,12 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
+func isBelow(path, dir string) bool { return strings.HasPrefix(path, dir+string(filepath.Separator)) }
+
 // includes reports whether an origin is one of the files, or was deleted from one of their directories.
 func (f *Files) includes(origin string) bool {
-	isBelow := func(dir string) bool { return strings.HasPrefix(origin, dir+string(filepath.Separator)) }
-	return f.origins[origin] || (slices.ContainsFunc(f.directoryOrigins, isBelow) && isMissing(origin))
+	holds := func(dir string) bool { return isBelow(origin, dir) }
+	return f.origins[origin] || (slices.ContainsFunc(f.directoryOrigins, holds) && isMissing(origin))
 }
 
 // mayHaveMovedFrom reports whether a path could be the earlier one of a file: it has the same name, or is missing from
@@ -41,6 +43,49 @@ func (f *Files) includes(origin string) bool {
 func (f *Files) mayHaveMovedFrom(origin string) bool {
 	mayBeRenamed := f.parents[filepath.Dir(origin)] && isMissing(origin)
 	return filepath.IsAbs(origin) && (f.baseNames[filepath.Base(origin)] || mayBeRenamed)
+}
+
+// place is the path of a file, split at the directory that is applied, or else at the file's own.
+type place struct{ root, relative string }
+
+func (f *Files) addPlace(origin string) {
+	if origin == streamOrigin {
+		return
+	}
+	root := filepath.Dir(origin)
+	if i := slices.IndexFunc(f.directoryOrigins, func(dir string) bool { return isBelow(origin, dir) }); i >= 0 {
+		root = f.directoryOrigins[i]
+	}
+	f.places = append(f.places, place{root, strings.TrimPrefix(origin, root)})
+}
+
+// lacksFileOfCheckout reports whether an origin is in another checkout of the files, and missing from this one.
+// A directory counts as a checkout if isKnown holds for the path that one of the files would have in it.
+func (f *Files) lacksFileOfCheckout(origin string, isKnown func(path string) bool) bool {
+	if !filepath.IsAbs(origin) {
+		return false
+	}
+	for below, dir := origin, filepath.Dir(origin); dir != below; below, dir = dir, filepath.Dir(dir) {
+		for _, at := range f.places {
+			isCheckout := dir != at.root && isKnown(filepath.Join(dir, at.relative))
+			if isCheckout && isMissing(filepath.Join(at.root, strings.TrimPrefix(origin, dir))) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayHaveDeleted reports whether an origin could be a file that this checkout has lost. The cluster has no record of a
+// file without grants, so the evidence is on the disk. Once the origin is gone, any directory may have held it.
+func (f *Files) mayHaveDeleted(origin string) bool {
+	if len(f.directoryOrigins) > 0 && filepath.IsAbs(origin) && isMissing(origin) {
+		return true
+	}
+	return f.lacksFileOfCheckout(origin, func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	})
 }
 
 // topicOf returns the topic, prefix or group of a resource. It is empty for the cluster and for a resource such as "*",

@@ -75,6 +75,7 @@ const (
 	grantRules phase = iota
 	defineTopics
 	changeSubscriptions
+	compactDeadLetters
 	deleteTopics
 	changeQuotas
 	revokeRules

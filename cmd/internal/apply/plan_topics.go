@@ -19,8 +19,7 @@ func (p *planner) planTopics() {
 		case exists:
 			p.updateTopic(&have, want)
 		case p.have.permissions.ShowTopic(name):
-			p.addTopicChange(&Change{Action: create, Name: name, Differences: topics.initialSettings(&want.spec),
-				at: want.at, stage: stage{phase: defineTopics}, definition: want.spec.request(), run: want.spec.create})
+			p.createTopic(want)
 		default: // it may exist
 			p.found.addf(want.at, "principal %q has no permission on topic %s", p.have.principal, name)
 		}
@@ -30,6 +29,34 @@ func (p *planner) planTopics() {
 			p.deleteTopic(name)
 		}
 	}
+}
+
+func (p *planner) createTopic(want declared[topic]) {
+	first := want.spec
+	// The cluster refuses a compacted topic as a dead-letter topic, so compaction follows the subscriptions.
+	if first.cleanup.Compacts() && p.files.sendDeadLettersTo(first.name) {
+		first.cleanup = topics.defaults.cleanup
+		compact := &tapedeckv1.UpdateTopicRequest{Topic: first.name, Force: true,
+			Cleanup: changedCleanup(first.cleanup, want.spec.cleanup)}
+		p.addTopicChange(&Change{Action: update, Name: first.name, at: want.at, stage: stage{phase: compactDeadLetters},
+			Differences: topics.differences(&first, &want.spec, setting),
+			Losses:      []string{"deletes all but the last dead letter of each key"},
+			run: func(ctx context.Context, cl *client.Client) ([]string, error) {
+				resp, err := cl.UpdateTopic(ctx, compact)
+				return resp.GetWarnings(), err
+			}})
+	}
+	p.addTopicChange(&Change{Action: create, Name: first.name, Differences: topics.initialSettings(&first),
+		at: want.at, stage: stage{phase: defineTopics}, definition: first.request(), run: first.create})
+}
+
+func (f *Files) sendDeadLettersTo(topic string) bool {
+	for _, s := range f.subscriptions {
+		if s.spec.DeadLetterTopic == topic {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *planner) addTopicChange(c *Change) {

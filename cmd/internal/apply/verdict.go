@@ -69,6 +69,9 @@ func (p *planner) judgeGrants() {
 	p.isNameKnown = p.options.Name != "" && slices.ContainsFunc(all, func(g storedGrant) bool {
 		return slices.Contains(g.origins, p.options.Name)
 	})
+	deleted := p.deletedOrigins(all, continues)
+	// Another team at the same path can have a rule in common with the stored files, but brings its own principals.
+	mayBeOtherTeam := p.files.addPrincipal(all)
 	p.verdicts = map[string]verdict{}
 	p.hasOtherGrants = map[string]bool{}
 	mayKeep := p.options.KeepUndeclared
@@ -81,9 +84,11 @@ func (p *planner) judgeGrants() {
 		isDoubtful := false
 		for _, origin := range g.origins {
 			isSamePath := p.options.Name == "" && p.files.includes(origin)
-			isRelated := p.mayBeOwnPath(origin) && (continues(origin) || p.files.isRelated(g))
+			mayBeOwn := p.mayBeOwnPath(origin) || deleted[origin] != notDeleted
+			isRelated := mayBeOwn && (continues(origin) || deleted[origin] == deletedFromCheckout || p.files.isRelated(g))
 			isSameName := p.options.Name != "" && origin == p.options.Name
-			if isSameName || (isSamePath && isRelated && origin != streamOrigin) {
+			isOwnPath := isSamePath && origin != streamOrigin && isRelated && (!mayBeOtherTeam || p.files.isRelated(g))
+			if isSameName || isOwnPath {
 				own = append(own, origin)
 				continue
 			}
@@ -126,6 +131,58 @@ func (f *Files) continuedOrigins(all []storedGrant) func(origin string) bool {
 	isOwnPath := func(origin string) bool { return origin != streamOrigin && f.includes(origin) }
 	continuesOwnPath := slices.ContainsFunc(sortedKeys(continued), isOwnPath)
 	return func(origin string) bool { return continued[origin] || (continuesOwnPath && isOwnPath(origin)) }
+}
+
+// addPrincipal reports whether the files have a rule for a principal to which their paths have granted nothing.
+func (f *Files) addPrincipal(all []storedGrant) bool {
+	known := map[string]bool{}
+	for _, g := range all {
+		if slices.ContainsFunc(g.origins, f.includes) {
+			known[g.principal] = true
+		}
+	}
+	for r := range f.rules {
+		if !known[r.Principal] {
+			return true
+		}
+	}
+	return false
+}
+
+// deletion is the evidence that an origin is a file that the present checkout has lost.
+type deletion int
+
+const (
+	notDeleted deletion = iota
+	possiblyDeleted
+	// deletedFromCheckout means that it was beside a file that these files continue, so all its grants are related.
+	deletedFromCheckout
+)
+
+// deletedOrigins judges the origins at other paths. Once the cluster knows the files' name, those have been dealt with.
+func (p *planner) deletedOrigins(all []storedGrant, continues func(origin string) bool) map[string]deletion {
+	deleted := map[string]deletion{}
+	if p.isNameKnown {
+		return deleted
+	}
+	recorded := map[string]bool{}
+	for _, g := range all {
+		for _, origin := range g.origins {
+			recorded[origin] = true
+		}
+	}
+	isRecorded := func(path string) bool { return recorded[path] }
+	isContinued := func(path string) bool { return recorded[path] && continues(path) }
+	for origin := range recorded {
+		switch {
+		case p.files.includes(origin):
+		case p.files.lacksFileOfCheckout(origin, isContinued):
+			deleted[origin] = deletedFromCheckout
+		case p.files.lacksFileOfCheckout(origin, isRecorded), p.files.mayHaveDeleted(origin):
+			deleted[origin] = possiblyDeleted
+		}
+	}
+	return deleted
 }
 
 // mayBeOwnPath reports whether an origin is a present or a possible former path of the files. Once the cluster knows

@@ -18,10 +18,21 @@ type workspace struct {
 // try writes and applies a file. It returns the subjects of the changes.
 func (w workspace) try(name, text string, options Options) (string, error) {
 	w.t.Helper()
+	w.write(name, text)
+	return w.applyPath(name, options)
+}
+
+func (w workspace) write(name, text string) {
+	w.t.Helper()
 	path := filepath.Join(w.dir, name)
 	must(w.t, os.MkdirAll(filepath.Dir(path), 0o700))
 	must(w.t, os.WriteFile(path, []byte(text), 0o600))
-	files, err := Load([]string{path}, nil)
+}
+
+// applyPath applies a file or a directory.
+func (w workspace) applyPath(name string, options Options) (string, error) {
+	w.t.Helper()
+	files, err := Load([]string{filepath.Join(w.dir, name)}, nil)
 	must(w.t, err)
 	plan, err := NewPlan(w.t.Context(), w.Client, files, options)
 	if err != nil {
@@ -115,6 +126,38 @@ func TestGrantsThatLeaveTheFiles(t *testing.T) {
 		w.fails("2/d.yaml", topicWithPush("d")+rulesOf("dan:d"), plain, "rule dot consume d2")
 	})
 
+	run("a file that a new checkout lacks", func(t *testing.T, w workspace) {
+		w.write("1/i.yaml", topicOnly("i"))
+		w.write("1/partners/ida.yaml", topicWithPush("i2")+rulesOf("ida:i"))
+		_, err := w.applyPath("1", plain)
+		must(t, err)
+		w.write("2/i.yaml", topicOnly("i"))
+		_, err = w.applyPath("2", plain)
+		wantError(t, err, "rule ida consume i", "ida.yaml")
+		must(t, os.RemoveAll(filepath.Join(w.dir, "1")))
+		_, err = w.applyPath("2", plain)
+		wantError(t, err, "rule ida consume i", "ida.yaml")
+		_, err = w.applyPath("2", keep)
+		must(t, err)
+	})
+
+	run("a new checkout that lacks a file about other topics", func(t *testing.T, w workspace) {
+		w.ok("1/j.yaml", rulesOf("jo:j"), plain)
+		w.ok("1/jim.yaml", topicWithPush("j2")+rulesOf("jim:j2"), plain)
+		must(t, os.RemoveAll(filepath.Join(w.dir, "1")))
+		w.fails("2/j.yaml", rulesOf("jo:j"), plain, "rule jim consume j2", "push of j2/hook")
+		// A file that is still there is only applied separately.
+		w.write("2/jim.yaml", topicWithPush("j2")+rulesOf("jim:j2"))
+		w.ok("2/j.yaml", rulesOf("jo:j"), plain)
+	})
+
+	run("another team's directory", func(t *testing.T, w workspace) {
+		w.ok("1/kim.yaml", rulesOf("kim:k"), plain)
+		w.write("2/k.yaml", topicOnly("k"))
+		_, err := w.applyPath("2", plain)
+		must(t, err)
+	})
+
 	run("a new name", func(t *testing.T, w workspace) {
 		w.ok("e.yaml", rulesOf("eve:e ed:e"), plain)
 		w.fails("e.yaml", rulesOf("eve:e"), Options{Name: "e"}, "rule ed consume e")
@@ -128,6 +171,13 @@ func TestGrantsThatLeaveTheFiles(t *testing.T) {
 		w.fails("f.yaml", second, plain, "rule fay consume f1", "another team", "--name")
 		w.fails("f.yaml", second, keep, "rule fay consume f1")
 		wantText(t, w.ok("f.yaml", second, Options{Name: "f"}), "create rule fred consume f2")
+	})
+
+	run("two teams at one path with a common rule", func(t *testing.T, w workspace) {
+		w.ok("l.yaml", rulesOf("lea:l1 l-audit:l"), plain)
+		w.fails("l.yaml", rulesOf("lou:l2 l-audit:l"), plain, "rule lea consume l1", "another team", "--name")
+		wantText(t, w.ok("l.yaml", rulesOf("l-audit:l l-audit:l3"), plain),
+			"create rule l-audit consume l3; delete rule lea consume l1")
 	})
 
 	run("two teams with one file name", func(t *testing.T, w workspace) {

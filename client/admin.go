@@ -5,6 +5,7 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/internal/session"
 )
@@ -17,9 +18,22 @@ type FetchRequest struct {
 	MaxMessages uint32        // 0: as many as MaxBytes allows
 	MaxBytes    uint32        // 0: 1 MiB
 	Wait        time.Duration // for a first message; 0: not at all
-	// Subscription, a name without its topic, leaves out the dead letters that were redriven only to other
-	// subscriptions. It applies no filter. A result can then lack messages although Next has moved.
+	// Subscription, a name without its topic, includes the dead letters that were redriven only to that
+	// subscription. It applies no filter.
 	Subscription string
+	// PrivateCopies includes the dead letters that were redriven to any one subscription.
+	PrivateCopies bool
+}
+
+// leavesOut reports whether a batch is a redriven copy that the request does not ask for.
+func (r *FetchRequest) leavesOut(v batch.View) bool {
+	switch {
+	case r.PrivateCopies:
+		return false
+	case r.Subscription != "":
+		return deadletter.IsForOther(v.Producer(), v.Sequence(), r.Subscription)
+	}
+	return deadletter.IsPrivate(v.Producer(), v.Sequence())
 }
 
 // FetchResult is what was read.
@@ -32,6 +46,21 @@ type FetchResult struct {
 
 // Fetch reads a partition from an offset on.
 func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error) {
+	for {
+		out, err := c.fetchOnce(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		// Callers take a result without messages for the end of the log.
+		hasOnlyPassedCopies := len(out.Messages) == 0 && r.Offset < out.Next && out.Next < out.HighWatermark
+		if !hasOnlyPassedCopies {
+			return out, nil
+		}
+		r.Offset = out.Next
+	}
+}
+
+func (c *Client) fetchOnce(ctx context.Context, r FetchRequest) (*FetchResult, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, min(max(r.Wait, 0), forever)+c.cfg.CallTimeout)
@@ -53,7 +82,8 @@ func (c *Client) Fetch(ctx context.Context, r FetchRequest) (*FetchResult, error
 			return nil, wrap(err)
 		}
 		for _, v := range views {
-			if r.Subscription != "" && deadletter.IsForOther(v.Producer(), v.Sequence(), r.Subscription) {
+			if r.leavesOut(v) {
+				out.Next = max(out.Next, uint64(v.Next())) // the rest of the batch is left out too
 				continue
 			}
 			messages, err := v.Messages(unpack)

@@ -47,7 +47,7 @@ func (s shell) compact() {
 // awaitCompacted compacts the topic c up to an offset, and returns its status.
 func (s shell) awaitCompacted(end string) string {
 	s.t.Helper()
-	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s")
+	s.ok("", "topic update c --cleanup compact --max-compaction-lag 1s --force")
 	return s.await("topic get c --json", `"compactedEnd":"`+end+`"`)
 }
 

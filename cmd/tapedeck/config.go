@@ -19,15 +19,17 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// yamlResolver reads flags from a YAML file: a map of flag names to values; a
+// resolver reads flags from a YAML file: a map of flag names to values; a
 // map under a command's name holds values for that command and those below it, and wins
 // over the same name outside. A name that no flag has is an error.
-func yamlResolver(r io.Reader) (kong.Resolver, error) {
-	y := &yamlValues{name: "configuration"}
+func (y *yamlValues) resolver(r io.Reader) (kong.Resolver, error) {
+	*y = yamlValues{name: "configuration"}
 	if f, ok := r.(*os.File); ok {
 		y.name += " " + f.Name()
 	}
-	return y, y.wrap(y.read(r))
+	err := y.read(r)
+	own := *y // --config can follow TAPEDECK_CONFIG
+	return &own, y.wrap(err)
 }
 
 // yamlValues keeps syntax nodes, because decoding them would turn 007 into 7.
@@ -157,33 +159,41 @@ func (y *yamlValues) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 			return nil, nil
 		}
 	}
-	var v yaml.Node
-	values := y.values
+	var command *kong.Node
+	if parent != nil {
+		command = parent.Command
+	}
+	v, isTopLevel := y.lookUp(ctx.Model.Node, command, flag.Name)
 	// A flag with its own env tag has a name that means something else in other commands.
 	// A confirmation is resolved all the same, so that checkConfirmations can refuse it.
 	readsTopLevel := !flag.Tag.Has("env") || flag.Tag.Has("confirms")
-	if readsTopLevel && section(ctx.Model.Node, flag.Name, values[flag.Name]) == nil {
-		v = values[flag.Name]
-	}
-	for _, command := range commandsTo(parent) {
-		values, _ = mapping(values[command.Name]) // Validate reports invalid sections
-		if inner, there := values[flag.Name]; there && section(command, flag.Name, inner) == nil {
-			v = inner
-		}
-	}
-	if isNull(v) {
+	if isNull(v) || (isTopLevel && !readsTopLevel) {
 		return nil, nil
 	}
 	value, err := flagValue(flag, v)
 	return value, y.wrap(err)
 }
 
-// commandsTo lists the commands that lead to a flag, such as topic and create.
-func commandsTo(parent *kong.Path) (commands []*kong.Node) {
-	if parent == nil {
-		return nil
+// lookUp returns the innermost value of a name on the way to a command, or a null node.
+func (y *yamlValues) lookUp(app, command *kong.Node, name string) (v yaml.Node, isTopLevel bool) {
+	values := y.values
+	if top, there := values[name]; there && section(app, name, top) == nil {
+		v = top
+		isTopLevel = true
 	}
-	for n := parent.Command; n != nil && n.Type == kong.CommandNode; n = n.Parent {
+	for _, command := range commandsTo(command) {
+		values, _ = mapping(values[command.Name]) // Validate reports invalid sections
+		if inner, there := values[name]; there && section(command, name, inner) == nil {
+			v = inner
+			isTopLevel = false
+		}
+	}
+	return v, isTopLevel
+}
+
+// commandsTo lists the commands that lead to one, such as topic and create.
+func commandsTo(last *kong.Node) (commands []*kong.Node) {
+	for n := last; n != nil && n.Type == kong.CommandNode; n = n.Parent {
 		commands = append(commands, n)
 	}
 	slices.Reverse(commands)

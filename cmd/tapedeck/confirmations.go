@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/alecthomas/kong"
 )
@@ -20,7 +19,7 @@ func checkConfirmations(ctx *kong.Context) error {
 		if f.Target.Bool() {
 			return fmt.Errorf("--%s counts only on the command line; remove it from the configuration file", f.Name)
 		}
-		if variable := "TAPEDECK_" + strings.ToUpper(f.Name); os.Getenv(variable) != "" {
+		if variable := variableOf(f.Name); os.Getenv(variable) != "" {
 			return fmt.Errorf("--%s counts only on the command line; unset %s", f.Name, variable)
 		}
 	}

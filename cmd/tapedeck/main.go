@@ -77,7 +77,7 @@ func parserOptions() []kong.Option {
 		kong.Name("tapedeck"),
 		kong.Description("A replicated publish/subscribe broker with replay."),
 		kong.DefaultEnvars("TAPEDECK"),
-		kong.Configuration(yamlResolver),
+		kong.Configuration(new(yamlValues).resolver),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		cli.OverviewHelp(helpExample, commandGroups, commandExamples),
 		kong.PostBuild(cli.ExpandHelp),
@@ -103,8 +103,9 @@ func run(ctx context.Context, args []string, std *cli.Stdio) int {
 		return 0
 	}
 	exit := -1
+	var config yamlValues
 	parser, err := kong.New(&r, append(parserOptions(), kong.Writers(cli.UnwrapStream(std.Out), std.Err),
-		ignoreOtherCommands(args), kong.Exit(func(code int) { exit = code }))...)
+		kong.Configuration(config.resolver), ignoreOtherCommands(args), kong.Exit(func(code int) { exit = code }))...)
 	if err != nil {
 		fmt.Fprintln(std.Err, "tapedeck:", err)
 		return 2
@@ -125,6 +126,9 @@ func run(ctx context.Context, args []string, std *cli.Stdio) int {
 		err = misread(err)
 	} else {
 		err = checkValues(kctx)
+	}
+	if err == nil {
+		err = checkUnreadDefaults(kctx, &config, std)
 	}
 	if err != nil {
 		fmt.Fprintln(std.Err, "tapedeck:", err)

@@ -77,6 +77,28 @@ func TestPartitionsAreNotAddedOverAGroupsBacklog(t *testing.T) {
 	s.ok("", "topic update other --partitions 2 --force")
 }
 
+func TestCompactionDoesNotStartOverABacklog(t *testing.T) {
+	t.Parallel()
+	s := singleNode(t)
+	for _, topic := range []string{"read", "forced"} {
+		s.ok("", "topic create "+topic+" --replicas 1")
+		s.ok("", "subscription create "+topic+"/a --mode shared")
+		s.ok("ada:lamp\nada:desk\n", "pub "+topic+" --key-separator :")
+	}
+	const compact = "topic update read --cleanup compact"
+	s.fails(compact, "backlog of 2 in subscription read/a", compact+" --force")
+	s.fails(compact+",delete", compact+",delete --force")
+	s.fails("apply --yes -f "+configFile(t, "topics: [{name: read, replicas: 1, cleanup: compact}]"), compact+" --force")
+	s.ok("", "sub read/a --max 2")
+	s.ok("", "group reset billing read 1 --create")
+	s.fails(compact, `backlog of 1 in consumer group "billing"`)
+	s.ok("", "group reset billing read latest --yes")
+	s.ok("", compact)
+
+	s.ok("", "topic update forced --cleanup compact --force")
+	s.ok("", "topic update forced --cleanup compact,delete")
+}
+
 func TestADeadLetterTopicIsNotCompacted(t *testing.T) {
 	s := startWithOrders(t)
 	const create = "subscription create orders/mail --max-attempts 3 --dead-letter-topic "

@@ -66,7 +66,9 @@ func (g *Gateway) admin(rq *request, c *call.Admin) {
 		}
 		h := requestHost{g, rq}
 		dlq.GuardDeletion(h, c.Request, func() {
-			dlq.GuardTarget(h, c.Request, func() { g.change(rq, c.Request, done) })
+			dlq.GuardDetachment(h, c, func() {
+				dlq.GuardTarget(h, c.Request, func() { g.change(rq, c.Request, done) })
+			})
 		})
 	})
 }

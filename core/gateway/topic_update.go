@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -72,7 +73,7 @@ func (u *topicUpdate) run(then func()) {
 	compactsOldLetters := startsCompaction && t.WasDeadLetterTopic
 	startsRetention := t.Cleanup.Policy == model.CleanupCompact && cleanup.Policy != model.CleanupCompact
 	lowered := u.loweredLimits(cleanup)
-	if !grows && !compactsOldLetters && !startsRetention && lowered == noRetentionLimits {
+	if !grows && !startsCompaction && !startsRetention && lowered == noRetentionLimits {
 		then()
 		return
 	}
@@ -93,6 +94,9 @@ func (u *topicUpdate) run(then func()) {
 			u.refuse(fmt.Sprintf("has messages beyond its %s, which has no effect under the policy compact. The new "+
 				"policy would delete them, even the latest of a key. Set the limit that you want in the same update",
 				u.exceededLimit(logs)), cleanupFlag(cleanup))
+		case startsCompaction:
+			// Without a backlog, a lower limit deletes nothing unread either.
+			u.findReaders(func(readers []topicReader) { u.checkCompaction(readers, logs, cleanup, then) })
 		case grows || exceedsLimit:
 			u.findReaders(func(readers []topicReader) {
 				limits := &limitCheck{topicUpdate: u, limits: lowered, readers: readers, logs: logs, then: then}
@@ -143,30 +147,48 @@ func countFrom(logs []*call.Located, cursors []call.CursorState) (count uint64) 
 	return count
 }
 
-// topicReader is a subscription or a consumer group.
+// topicReader is a subscription, a consumer group, or the redrive for which dead letters wait.
 type topicReader struct {
 	name      string // for a refusal
 	isOrdered bool
+	isRedrive bool
 	cursors   []call.CursorState
 }
 
-// findReaders passes the topic's subscriptions and consumer groups to then.
+// backlog names the messages that the reader lacks, and says how to empty them.
+func (r topicReader) backlog() (messages, remedy string) {
+	if r.isRedrive {
+		return "waiting dead letters", "Redrive or dismiss them first"
+	}
+	return "unacknowledged messages of " + r.name, "Consume them first"
+}
+
+// findReaders passes the topic's readers to then.
 func (u *topicUpdate) findReaders(then func([]topicReader)) {
 	var readers []topicReader
 	var describe func([]*model.Subscription)
 	describe = func(left []*model.Subscription) {
 		if len(left) == 0 {
-			u.findGroups(func(groups []topicReader) { then(append(readers, groups...)) })
+			u.findGroups(func(groups []topicReader) { u.addRedrive(append(readers, groups...), then) })
 			return
 		}
 		s := left[0]
 		askFor(u.g, u.rq, s.Coordinator, &call.Describe{Target: u.g.targetOf(s)}, func(d *call.Description) {
 			isOrdered := s.Settings.Mode != model.ModeShared || s.Settings.KeyOrdered
-			readers = append(readers, topicReader{"subscription " + s.Ref(), isOrdered, d.Cursors})
+			readers = append(readers, topicReader{name: "subscription " + s.Ref(), isOrdered: isOrdered, cursors: d.Cursors})
 			describe(left[1:])
 		})
 	}
 	describe(u.g.h.Catalog().SubscriptionsOf(u.topic))
+}
+
+func (u *topicUpdate) addRedrive(readers []topicReader, then func([]topicReader)) {
+	dlq.FindWaiting(requestHost{u.g, u.rq}, u.g.h.Catalog(), u.topic, func(waiting dlq.Waiting) {
+		if waiting.Count > 0 {
+			readers = append(readers, topicReader{name: "its dead letters", isRedrive: true, cursors: waiting.Oldest})
+		}
+		then(readers)
+	})
 }
 
 func (u *topicUpdate) findGroups(then func([]topicReader)) {
@@ -182,7 +204,7 @@ func (u *topicUpdate) findGroups(then func([]topicReader)) {
 			if isVisible(g.Group) {
 				name = fmt.Sprintf("consumer group %q", g.Group)
 			}
-			readers = append(readers, topicReader{name, true, g.Cursors})
+			readers = append(readers, topicReader{name: name, isOrdered: true, cursors: g.Cursors})
 		}
 		then(readers)
 	})
@@ -195,6 +217,18 @@ func (u *topicUpdate) checkOrder(readers []topicReader, logs []*call.Located, th
 			u.refuse(fmt.Sprintf("has a backlog of %d in %s, which delivers in order. More partitions would "+
 				"move keys, so that new messages overtake older ones. Stop the publishers, wait until the lag is 0, add "+
 				"the partitions, and start the publishers again", backlog, r.name), u.partitionsFlag())
+			return
+		}
+	}
+	then()
+}
+
+// checkCompaction calls then if all readers have acknowledged all that the logs held.
+func (u *topicUpdate) checkCompaction(readers []topicReader, logs []*call.Located, cleanup model.Cleanup, then func()) {
+	for _, r := range readers {
+		if backlog := countFrom(logs, r.cursors); backlog > 0 {
+			u.refuse(fmt.Sprintf("has a backlog of %d in %s. Compaction would delete all but the latest message of each "+
+				"key, also unread ones. Wait until the lag is 0", backlog, r.name), cleanupFlag(cleanup))
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file refuses a lower retention limit that would delete unacknowledged messages at once.
+// This file refuses a lower retention limit that would delete unacknowledged messages or waiting dead letters at once.
 
 // retentionLimits have the highest value of their type for no limit.
 type retentionLimits struct {
@@ -75,8 +75,9 @@ func (c *limitCheck) checkFrom(p int) {
 	switch {
 	case hasBacklog && log.Bytes > c.limits.bytes:
 		// A partition does not report the size of a backlog, so any counts.
-		c.refuse(fmt.Sprintf("has unacknowledged messages of %s in partition %d, which exceeds the new size limit. That "+
-			"can delete them. Wait until the lag is 0", reader, p), fmt.Sprintf("--retention-bytes %d", c.limits.bytes))
+		messages, remedy := reader.backlog()
+		c.refuse(fmt.Sprintf("has %s in partition %d, which exceeds the new size limit. That can delete them. %s",
+			messages, p, remedy), fmt.Sprintf("--retention-bytes %d", c.limits.bytes))
 	case hasBacklog && c.hasExpired(log, c.limits.age):
 		c.checkAge(p, reader, cursor)
 	default:
@@ -84,15 +85,16 @@ func (c *limitCheck) checkFrom(p int) {
 	}
 }
 
-func (c *limitCheck) checkAge(p int, reader string, cursor model.Offset) {
+func (c *limitCheck) checkAge(p int, reader topicReader, cursor model.Offset) {
 	finder := gapFinder{c.g, c.rq, c.topic.Partitions[p], c.rq.deadline}
 	finder.locateCursor(cursor, func(oldest *call.Located, err *model.Error) {
 		switch {
 		case err != nil:
 			c.g.reply(c.rq, nil, err)
 		case c.hasExpired(oldest, c.limits.age):
-			c.refuse(fmt.Sprintf("has unacknowledged messages of %s that the new retention would delete at once. "+
-				"Consume them first", reader), fmt.Sprintf("--retention %v", c.limits.age))
+			messages, remedy := reader.backlog()
+			c.refuse(fmt.Sprintf("has %s that the new retention would delete at once. %s", messages, remedy),
+				fmt.Sprintf("--retention %v", c.limits.age))
 		default:
 			c.checkFrom(p + 1)
 		}
@@ -100,7 +102,7 @@ func (c *limitCheck) checkAge(p int, reader string, cursor model.Offset) {
 }
 
 // slowest returns the reader with the lowest cursor in a partition. A missing cursor counts as 0.
-func (c *limitCheck) slowest(p model.Partition) (name string, lowest model.Offset) {
+func (c *limitCheck) slowest(p model.Partition) (slowest topicReader, lowest model.Offset) {
 	for i, r := range c.readers {
 		var cursor model.Offset
 		for _, state := range r.cursors {
@@ -109,9 +111,9 @@ func (c *limitCheck) slowest(p model.Partition) (name string, lowest model.Offse
 			}
 		}
 		if i == 0 || cursor < lowest {
-			name = r.name
+			slowest = r
 			lowest = cursor
 		}
 	}
-	return name, lowest
+	return slowest, lowest
 }

@@ -18,7 +18,10 @@ const (
 // PushSourceLabel names the files of tapedeck apply that declare a subscription's push.
 const PushSourceLabel = "apply.push-source"
 
-// Label is a key and a value that the broker stores with a topic or subscription and never interprets.
+// PubSubTopicLabel holds the name under which a Pub/Sub client has created a topic.
+const PubSubTopicLabel = "pubsub.topic"
+
+// Label is a key and a value that the broker stores with a topic or subscription.
 type Label struct{ Key, Value string }
 
 // Labels is a list of labels. Stored lists are sorted by key.

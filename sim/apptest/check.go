@@ -123,7 +123,8 @@ func (c *Cluster) readCursors(ctx context.Context, name string) (s checker.Final
 func (c *Cluster) readLog(ctx context.Context, topic string, partition uint32) (checker.FinalLog, error) {
 	log := checker.FinalLog{Topic: topic, Partition: model.Partition(partition)}
 	for offset := uint64(0); ; {
-		page, err := c.admin.Fetch(ctx, client.FetchRequest{Topic: topic, Partition: partition, Offset: offset})
+		page, err := c.admin.Fetch(ctx, client.FetchRequest{Topic: topic, Partition: partition, Offset: offset,
+			PrivateCopies: true})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == client.ReasonOffsetTooOld && e.Start > offset {
 			offset, log.LogStart, log.Messages = e.Start, model.Offset(e.Start), nil
 			continue

@@ -42,7 +42,8 @@ func (r *scheduledRun) redrive(ctx context.Context) error {
 	copies := make([]int, letters)
 	for p := range uint32(scheduledPartitions) {
 		count := func(m *client.Message) error { copies[numberOf(m)]++; return nil }
-		if err := r.read(ctx, client.FetchRequest{Topic: workTopic, Partition: p}, new(uint64), count); err != nil {
+		req := client.FetchRequest{Topic: workTopic, Partition: p, Subscription: "s"}
+		if err := r.read(ctx, req, new(uint64), count); err != nil {
 			return err
 		}
 	}

@@ -575,7 +575,9 @@ type FetchRequest struct {
 	// As in PublishRequest.
 	NoForward bool `protobuf:"varint,8,opt,name=no_forward,json=noForward,proto3" json:"no_forward,omitempty"`
 	// As in PullRequest.
-	KafkaBatches  bool `protobuf:"varint,9,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
+	KafkaBatches bool `protobuf:"varint,9,opt,name=kafka_batches,json=kafkaBatches,proto3" json:"kafka_batches,omitempty"`
+	// Also return the dead letters that were redriven to only one subscription. Raw batches always include them.
+	PrivateCopies bool `protobuf:"varint,10,opt,name=private_copies,json=privateCopies,proto3" json:"private_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -669,6 +671,13 @@ func (x *FetchRequest) GetNoForward() bool {
 func (x *FetchRequest) GetKafkaBatches() bool {
 	if x != nil {
 		return x.KafkaBatches
+	}
+	return false
+}
+
+func (x *FetchRequest) GetPrivateCopies() bool {
+	if x != nil {
+		return x.PrivateCopies
 	}
 	return false
 }
@@ -3344,7 +3353,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12;\n" +
 	"\vappend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"appendTime\x12\x1c\n" +
-	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\xae\x02\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\xd5\x02\n" +
 	"\fFetchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -3356,7 +3365,9 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"rawBatches\x12\x1d\n" +
 	"\n" +
 	"no_forward\x18\b \x01(\bR\tnoForward\x12#\n" +
-	"\rkafka_batches\x18\t \x01(\bR\fkafkaBatches\"\xde\x01\n" +
+	"\rkafka_batches\x18\t \x01(\bR\fkafkaBatches\x12%\n" +
+	"\x0eprivate_copies\x18\n" +
+	" \x01(\bR\rprivateCopies\"\xde\x01\n" +
 	"\rFetchResponse\x127\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1b.tapedeck.v1.FetchedMessageR\bmessages\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +

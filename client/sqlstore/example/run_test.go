@@ -393,7 +393,8 @@ func TestCompactedTopic(t *testing.T) {
 		}
 	}
 	_, err := b.c.UpdateTopic(b.ctx, &tapedeckv1.UpdateTopicRequest{Topic: "orders", Cleanup: &tapedeckv1.Cleanup{
-		Policy: tapedeckv1.CleanupPolicy_CLEANUP_POLICY_COMPACT, MaxCompactionLag: durationpb.New(time.Second)}})
+		Policy: tapedeckv1.CleanupPolicy_CLEANUP_POLICY_COMPACT, MaxCompactionLag: durationpb.New(time.Second)},
+		Force: true})
 	var topic *tapedeckv1.GetTopicResponse
 	for tick := time.Tick(50 * time.Millisecond); err == nil; <-tick {
 		topic, err = b.c.GetTopic(b.ctx, &tapedeckv1.GetTopicRequest{Topic: "orders"})

@@ -18,7 +18,7 @@ import (
 type applyCmd struct {
 	Flags
 	File   []string `short:"f" required:"" help:"${apply_file_help}" placeholder:"PATH" sep:"none" env:"-"`
-	DryRun bool     `help:"Only print the differences. The exit code is 3 if there are any." env:"-"`
+	DryRun bool     `help:"Only print the differences. The exit code is 3 if there are any."`
 	Prune  []string `help:"${prune_help}" placeholder:"PREFIX*" sep:"none" env:"-"`
 	Yes    bool     `help:"Make the changes that are marked with !, such as deletions, without asking." env:"-"`
 

@@ -212,7 +212,7 @@ func eachLetter(ctx context.Context, cl *client.Client, topic string, partition 
 	do func(*client.Message) error) error {
 	for left > 0 {
 		r, err := cl.Fetch(ctx, client.FetchRequest{Topic: topic, Partition: partition, Offset: next,
-			MaxMessages: uint32(min(left, 1000))})
+			MaxMessages: uint32(min(left, 1000)), PrivateCopies: true}) // they count as letters
 		if err != nil {
 			return err
 		}

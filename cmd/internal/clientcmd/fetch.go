@@ -24,6 +24,8 @@ type fetchCmd struct {
 	Offset    offsetFlag    `help:"First offset, or a position such as 0/17. Omit it for the oldest message." default:"0"`
 	Max       int           `help:"Maximum number of messages to print." default:"100" least:"1"`
 	Wait      time.Duration `help:"Time to wait for the first message (default: do not wait)."`
+
+	PrivateCopies bool `help:"Also print the dead letters that were redriven to only one subscription."`
 }
 
 // start combines the argument and the flags.
@@ -65,6 +67,7 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 			}
 			r, err := cl.Fetch(ctx, client.FetchRequest{
 				Topic: start.topic, Partition: start.partition, Offset: next, MaxMessages: uint32(min(left, 1000)), Wait: wait,
+				PrivateCopies: c.PrivateCopies,
 			})
 			e, _ := errors.AsType[*client.Error](err)
 			isDeleted := e != nil && e.Reason == client.ReasonOffsetTooOld && e.Start > next
@@ -75,6 +78,9 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 			}
 			if err != nil {
 				return err
+			}
+			if hasOffset && next == start.offset && !c.PrivateCopies && hasPassed(r, next) {
+				defer std.Notef("offset %d has no message, or a copy that only --private-copies shows", next)
 			}
 			for _, m := range r.Messages[:min(left, len(r.Messages))] {
 				if err := write(m); err != nil {
@@ -91,6 +97,14 @@ func (c *fetchCmd) Run(ctx context.Context, std *cli.Stdio, line *kong.Context) 
 		}
 		return nil
 	})
+}
+
+// hasPassed reports whether a fetch from an offset has moved on without a message at that offset.
+func hasPassed(r *client.FetchResult, offset uint64) bool {
+	if len(r.Messages) == 0 {
+		return r.Next > offset
+	}
+	return r.Messages[0].Offset > offset
 }
 
 // notePartitions says that a fetch without a partition reads only a part of the topic.

@@ -16,7 +16,7 @@ type groupResetCmd struct {
 	Target     string   `arg:"" help:"earliest, latest, 2026-01-31T12:00:00Z, 6h (ago), offset 17, or 0:17,1:5."`
 	Partitions []uint32 `help:"Reset only these partitions." placeholder:"N" env:"-"`
 	Create     bool     `help:"Create the group if it does not exist." env:"-"`
-	DryRun     bool     `help:"Show the new offsets, and change nothing." env:"-"`
+	DryRun     bool     `help:"Show the new offsets, and change nothing."`
 	Yes        bool     `help:"Skip unread messages without asking." env:"-"`
 }
 

@@ -71,7 +71,7 @@ type searchScanner struct {
 
 	Messages, Bytes uint64 // read so far
 	Deleted         uint64 // messages that retention removed before they were read
-	Gaps            uint64 // offsets that were passed because compaction had removed their messages
+	Gaps            uint64 // offsets that were passed: compacted messages, and copies for one subscription
 
 	buffer []*client.Message // of Ranges[active]
 	active int

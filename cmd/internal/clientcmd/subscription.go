@@ -370,7 +370,7 @@ type subscriptionSeekCmd struct {
 	EventTime  bool     `help:"${event_time_help}" env:"-"`
 	Snapshot   string   `help:"Seek to the cursors saved in this snapshot." placeholder:"NAME"`
 	Partitions []uint32 `help:"Seek only these partitions." placeholder:"N" env:"-"`
-	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing." env:"-"`
+	DryRun     bool     `help:"Show what the seek would skip or replay, and change nothing."`
 	Yes        bool     `help:"Skip unread messages without asking." env:"-"`
 
 	onlyBack bool // a cursor that precedes the target stays

@@ -200,9 +200,9 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 	}
 	next, exported := max(p.LogStart, p.ReadStart), 0
 	write := func(v batch.View, from model.Offset) (bool, error) {
-		if t.Cleanup.Compacts() && deadletter.IsPrivate(v.Producer(), v.Sequence()) {
+		if deadletter.IsPrivate(v.Producer(), v.Sequence()) {
 			e.std.Notef("%s: offsets %d to %d are left out: they were redriven for one subscription, "+
-				"and would replace newer values", name, v.Base(), v.Next()-1)
+				"and remain in their dead-letter topic for its retention", name, v.Base(), v.Next()-1)
 			return true, ctx.Err()
 		}
 		var writeErr error

@@ -1,6 +1,8 @@
 package dlq
 
 import (
+	"slices"
+
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -21,6 +23,42 @@ func GuardDeletion(h RequestHost, req call.Request, then func()) {
 		}
 		check := &deletionCheck{h: h, topic: t, then: then}
 		check.countFrom(0)
+	})
+}
+
+// GuardDetachment runs then, unless c is Pub/Sub's deletion of a topic in which a subscription's dead letters wait.
+// As in Google's service, clients can delete the resources that they have created in any order.
+func GuardDetachment(h RequestHost, c *call.Admin, then func()) {
+	req, isDetachment := call.Unwrap(c.Request).(*call.DetachTopic)
+	if !isDetachment || c.Force {
+		then()
+		return
+	}
+	h.WithFreshCatalog(func(catalog call.Catalog) {
+		t, exists := catalog.Topic(req.Name)
+		if !exists || !isInNativeUse(catalog, t) {
+			then()
+			return
+		}
+		FindWaiting(h, catalog, t, func(waiting Waiting) {
+			if waiting.Count == 0 {
+				then()
+				return
+			}
+			h.Reply(nil, model.Errorf(model.FailedPrecondition, "topic %q has waiting dead letters (%d); redrive or "+
+				"dismiss them first, or run: tapedeck topic delete %s --force", t.Name, waiting.Count, t.Name))
+		})
+	})
+}
+
+// isInNativeUse reports whether a subscription sends dead letters to t, and Pub/Sub clients have not created both.
+func isInNativeUse(catalog call.Catalog, t *model.Topic) bool {
+	if catalog.CountDeadLetterSources(t.Name) == 0 {
+		return false
+	}
+	isNativeTopic := t.Labels.Get(model.PubSubTopicLabel) == ""
+	return isNativeTopic || slices.ContainsFunc(catalog.Subscriptions(), func(s *model.Subscription) bool {
+		return s.Settings.DeadLetterTopic == t.Name && !s.IsFromPubSub()
 	})
 }
 

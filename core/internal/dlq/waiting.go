@@ -16,6 +16,11 @@ func WaitingEnd(c call.Catalog, t *model.Topic, p model.Partition) model.Offset 
 	if c.CountDeadLetterSources(t.Name) == 0 {
 		return 0
 	}
+	return unwatchedEnd(c, t, p)
+}
+
+// unwatchedEnd returns the offset from which a subscription is responsible for a partition's letters.
+func unwatchedEnd(c call.Catalog, t *model.Topic, p model.Partition) model.Offset {
 	end := model.Offset(math.MaxUint64)
 	for _, s := range c.SubscriptionsOf(t) {
 		if !isResponsible(s) {

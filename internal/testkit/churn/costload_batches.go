@@ -232,7 +232,7 @@ func (t *CostTarget) lookUp(ctx context.Context, topic string, count int) error 
 // Compact compacts the topic beside one reader, until its first message is gone.
 func (t *CostTarget) Compact(ctx context.Context, topic string, _ int) error {
 	err := t.call(ctx, admin+"UpdateTopic", nil,
-		`{"topic":%q,"cleanup":{"policy":"CLEANUP_POLICY_COMPACT","maxCompactionLag":"1s"}}`, topic)
+		`{"topic":%q,"force":true,"cleanup":{"policy":"CLEANUP_POLICY_COMPACT","maxCompactionLag":"1s"}}`, topic)
 	if err != nil {
 		return err
 	}

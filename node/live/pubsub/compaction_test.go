@@ -22,7 +22,7 @@ func TestCompactedTopic(t *testing.T) {
 	topics, err := native.ListTopics(t.Context())
 	q.ok(topics, err)
 	q.publish("a b c")
-	q.ok(native.UpdateTopic(t.Context(), &tapedeckv1.UpdateTopicRequest{Topic: topics[0].GetName(),
+	q.ok(native.UpdateTopic(t.Context(), &tapedeckv1.UpdateTopicRequest{Topic: topics[0].GetName(), Force: true,
 		Cleanup: &tapedeckv1.Cleanup{Policy: tapedeckv1.CleanupPolicy_CLEANUP_POLICY_COMPACT,
 			MaxCompactionLag: durationpb.New(time.Second)}}))
 	deadline, tick := time.Now().Add(time.Minute), time.Tick(50*time.Millisecond)

@@ -35,6 +35,36 @@ func TestFiltersSeeDeadLetterAttributes(t *testing.T) {
 	dead.expect(dead.pull(2), "billing")
 }
 
+func TestDeleteTopicKeepsTheLettersOfASubscription(t *testing.T) {
+	t.Parallel()
+	cluster, _ := startCluster(t, 1)
+	c := newRESTClient(t, cluster.Addresses()[0])
+	const native = "POST /tapedeck.v1.AdminService/"
+	const letter = `{"messages":[{"data":"YQ=="}]}`
+	c.want(native+"CreateTopic", `{"name":"jobs","replicas":1}`, 200, "")
+	for _, name := range []string{"empty", "dead"} {
+		c.want(native+"CreateTopic", `{"name":"`+name+`","replicas":1}`, 200, "")
+		c.want(native+"CreateSubscription",
+			`{"topic":"jobs","name":"`+name+`","maxDeliveryAttempts":3,"deadLetterTopic":"`+name+`"}`, 200, "")
+	}
+	c.want("DELETE /v1/projects/_/topics/empty", "", 200, "")
+	c.want("POST /v1/projects/_/topics/dead:publish", letter, 200, "")
+	c.want("DELETE /v1/projects/_/topics/dead", "", 400, `waiting dead letters \(1\).*topic delete dead --force`)
+	c.want(native+"DeleteSubscription", `{"subscription":"jobs/dead"}`, 200, "")
+	c.want("DELETE /v1/projects/_/topics/dead", "", 200, "")
+
+	// A client removes its own resources in any order.
+	c.want("PUT /v1/projects/p/topics/own", "{}", 200, "")
+	c.want("PUT subscriptions/billing",
+		`{"topic":"projects/_/topics/jobs","deadLetterPolicy":{"deadLetterTopic":"projects/p/topics/own"}}`, 200, "")
+	c.want("POST /v1/projects/p/topics/own:publish", letter, 200, "")
+	c.want(native+"CreateSubscription",
+		`{"topic":"jobs","name":"native","maxDeliveryAttempts":3,"deadLetterTopic":"p.own"}`, 200, "")
+	c.want("DELETE /v1/projects/p/topics/own", "", 400, "waiting dead letters")
+	c.want(native+"DeleteSubscription", `{"subscription":"jobs/native"}`, 200, "")
+	c.want("DELETE /v1/projects/p/topics/own", "", 200, "")
+}
+
 // unsendable is a stream whose client has gone.
 type unsendable struct{ connect.ServerStream }
 

@@ -12,7 +12,7 @@ import (
 // Native labels for the values that responses repeat but native settings do not preserve. Google's
 // label keys have no dots, so Pub/Sub clients can neither see nor set these.
 const (
-	topicLabel       = "pubsub.topic"
+	topicLabel       = model.PubSubTopicLabel
 	retentionLabel   = "pubsub.explicit-retention"
 	deadLetterLabel  = "pubsub.dead-letter-topic"
 	filterLabel      = "pubsub.filter"

@@ -96,6 +96,10 @@ var differences = append(shareDifferences, []difference{
 	{subject: "Adding partitions", diverges: true, isRare: true, explains: func(m mismatch) bool {
 		return m.at(`^CreatePartitions`) && m.ours == code(kerr.PolicyViolation)
 	}},
+	// Compaction would delete records that a group has not read.
+	{subject: "Turning compaction on", diverges: true, isRare: true, explains: func(m mismatch) bool {
+		return m.at(`^(Incremental)?AlterConfigs`) && m.ours == code(kerr.PolicyViolation)
+	}},
 	// Raft's quorum is fixed. Kafka's default is a setting of the cluster.
 	{subject: "`min.insync.replicas`", diverges: true, explains: func(m mismatch) bool {
 		return m.refusesKey(`min\.insync`) || (m.at(`Source$|ConfigSynonyms$`) && matches(`/min.insync.replicas`, m.within))

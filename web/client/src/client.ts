@@ -44,6 +44,8 @@ export interface FetchOptions {
   maxBytes?: number;
   /** How long to wait for the first message, at most 60,000. Default: 0. */
   waitMs?: number;
+  /** Also returns the dead letters that were redriven to only one subscription. */
+  privateCopies?: boolean;
   signal?: AbortSignal;
 }
 
@@ -77,6 +79,7 @@ const fetchOptions = settings<FetchOptions>("fetch", {
   maxMessages: amount(0),
   maxBytes: amount(0),
   waitMs: delay(60_000),
+  privateCopies: flag,
   signal,
 });
 const pauseOptions = options<PauseOptions>("pause", { durationMs: amount(1, 30 * 86_400_000), signal });

@@ -622,7 +622,7 @@ test("fetches and subscribers pass the gaps of a compacted topic", async () => {
   await expect(async () => producer.publish({ key: "k", payload: "x", tombstone: true })).rejects.toThrow("tombstone");
   await producer.publish({ key: "key-1", tombstone: true });
   const cleanup = { policy: CleanupPolicy.COMPACT, maxCompactionLag: { seconds: 1n } };
-  await client.admin.updateTopic({ topic, cleanup });
+  await client.admin.updateTopic({ topic, cleanup, force: true });
   const describe = (m: { offset: bigint; tombstone: boolean }) => `${m.offset}${m.tombstone ? " deleted" : ""}`;
   const want = ["95", "97", "98", "99", "100 deleted"];
   await expect.poll(async () => (await stored()).map(describe), { timeout: 30_000 }).toEqual(want);
@@ -657,6 +657,10 @@ test("a dry run changes nothing, and a dismissed letter is not redriven", async 
   await client.redrive(dead, { message: { partition: 0, offset: 1n } });
   expect(await client.redrive(dead, { to: topic })).toEqual({ redriven: 1, skipped: 0 });
   expect(await client.dismissDeadLetters(dead)).toBe(0);
+  for (const privateCopies of [false, true]) {
+    const { messages } = await client.fetch(topic, { partition: 0, offset: 3n, privateCopies });
+    expect(messages.map(({ offset }) => offset)).toEqual(privateCopies ? [3n, 4n] : [4n]);
+  }
   for (const [name, first] of [
     [subscription, 3n],
     [`${topic}/other`, 4n],

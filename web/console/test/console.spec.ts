@@ -599,6 +599,21 @@ test("adding partitions over a backlog is refused until it is forced", async ({ 
   await expect.poll(async () => (await client.admin.getTopic({ topic: "grown" })).partitions.length).toBe(2);
 });
 
+test("compaction over a backlog is refused until it is forced", async ({ page }) => {
+  await client.admin.createTopic({ name: "unread", partitions: 1 });
+  await client.admin.createSubscription({ topic: "unread", name: "charge" });
+  await publish("unread", range(1));
+  await open(page, "/topics/unread/settings");
+  await button(page, "Edit").click();
+  await page.getByLabel("Cleanup policy").selectOption("compact");
+  await page.getByLabel("Delete all but the latest message of each key").check();
+  await button(page, "Save").click();
+  await expect(page.getByRole("dialog")).toContainText("backlog of 1 in subscription unread/charge");
+  await page.getByLabel("Force the change").check();
+  await button(page, "Save").click();
+  await expect(stat(page, "Cleanup policy")).toHaveText("compact");
+});
+
 test("edit settings, and replay to an offset and a snapshot", async ({ page }) => {
   await client.admin.createTopic({ name: "stock", partitions: 2 });
   await client.admin.createSubscription({ topic: "stock", name: "count" });

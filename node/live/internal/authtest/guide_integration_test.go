@@ -114,7 +114,7 @@ const redrive = `
 	# failed
 	tapedeck acl grant support publish orders
 	tapedeck dlq redrive dead --max 1 --token-file support.token
-	tapedeck fetch orders --offset 2
+	tapedeck fetch orders --offset 2 --private-copies
 	# hi`
 
 // throttledTransfer takes longer than the delivery timeout of pub.

@@ -8,6 +8,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/deadletter"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/node/live/internal/admission"
@@ -47,7 +48,8 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	if !req.GetRawBatches() { // 0 means no limit
 		maxMessages = n.Control.MessageLimit(admission.Decoded, cmp.Or(maxMessages, math.MaxUint32))
 	}
-	r, err := askFor[*call.FetchResult](ctx, n.Dispatcher, &call.Fetch{
+	keepsPrivate := req.GetRawBatches() || req.GetPrivateCopies()
+	r, err := n.fetch(ctx, keepsPrivate, &call.Fetch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Offset: model.Offset(req.GetOffset()),
 		MaxMessages: maxMessages,
 		MaxBytes:    n.Control.ReadLimit(ctx, req.GetMaxBytes()), Wait: wait,
@@ -60,6 +62,28 @@ func (n pubsub) Fetch(ctx context.Context, req *tapedeckv1.FetchRequest) (*taped
 	res, failure := admission.WithSlot(ctx, n.Control, formOf(req), ranges,
 		func() (*tapedeckv1.FetchResponse, *model.Error) { return n.fromFetch(req, r) })
 	return res, n.WireError(failure)
+}
+
+// fetch reads on past private copies, because clients take a response without messages for the end of the log.
+func (n pubsub) fetch(ctx context.Context, keepsPrivate bool, c *call.Fetch) (*call.FetchResult, error) {
+	for {
+		r, err := askFor[*call.FetchResult](ctx, n.Dispatcher, c)
+		if err != nil || keepsPrivate || len(r.Batches) == 0 {
+			return r, err
+		}
+		end := r.Batches[len(r.Batches)-1].Next()
+		r.Batches = deadletter.WithoutPrivate(r.Batches)
+		if len(r.Batches) > 0 {
+			return r, nil
+		}
+		r.Next = max(r.Next, end) // a batch is private as a whole
+		if r.Next >= r.HighWatermark {
+			return r, nil
+		}
+		next := *c
+		next.Offset = r.Next
+		c = &next
+	}
 }
 
 // Pull implements PubSubService.

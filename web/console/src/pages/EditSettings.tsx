@@ -224,7 +224,7 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
             .filter(Boolean)
             .join(" ")
         }
-        save={({ policy, tombstoneRetention, minCompactionLag, maxCompactionLag, ...changes }, insists) => {
+        save={({ policy, tombstoneRetention, minCompactionLag, maxCompactionLag, ...changes }, force) => {
           const cleanup = {
             policy: policy && policies[policy],
             tombstoneRetention,
@@ -232,8 +232,6 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
             maxCompactionLag,
           };
           const changed = Object.values(cleanup).some(Boolean);
-          // The user has confirmed what a new policy deletes, but knows of a backlog only from the refusal.
-          const force = insists || changes.partitions === undefined;
           return client.admin.updateTopic({
             topic: topic.name,
             ...changes,

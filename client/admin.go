@@ -202,6 +202,15 @@ func (c *Client) DeleteSnapshot(ctx context.Context, subscription, name string) 
 	return err
 }
 
+// CheckCluster is GetCluster with the alarms of a scope, most urgent first. The scope is healthy only if the response
+// has an AlarmReport without alarms, and with nothing unchecked.
+func (c *Client) CheckCluster(ctx context.Context, scope tapedeckv1.AlarmScope,
+) (*tapedeckv1.GetClusterResponse, error) {
+	return query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.GetClusterResponse, error) {
+		return n.admin.GetCluster(ctx, &tapedeckv1.GetClusterRequest{AlarmScope: scope})
+	})
+}
+
 // GetCluster describes nodes and groups as the node asked knows them.
 func (c *Client) GetCluster(ctx context.Context) (*tapedeckv1.GetClusterResponse, error) {
 	return query(ctx, c, session.Route{}, func(ctx context.Context, n *node) (*tapedeckv1.GetClusterResponse, error) {

@@ -73,7 +73,9 @@ func TestAnIncompleteAnswerIsPrintedAndFails(t *testing.T) {
 		}
 	})
 	// These answers need nothing from n3.
-	for _, line := range []string{"topic list", "subscription list --json", "node list", "cluster status"} {
+	for _, line := range []string{"topic list", "subscription list --json", "node list"} {
 		s.ok("", line)
 	}
+	s.await("cluster status", "NO QUORUM  t/", "UNKNOWN  1 subscription could not be checked",
+		"UNKNOWN  1 consumer group could not be checked")
 }

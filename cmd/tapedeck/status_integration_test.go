@@ -94,7 +94,7 @@ func TestIntegrationStatusNamesAStalledDisk(t *testing.T) {
 	defer stall.Unlock()
 	shells[0].ok("a\n", "pub orders")
 	for _, s := range shells {
-		out := s.await("cluster status", "no write completes on n3")
+		out := s.await("cluster status", "No write completes on n3")
 		out += s.ok("", "node list", "DISK STALLED")
 		waited, _ := s.run("", "cluster", "wait", "--within", "2s")
 		if !strings.Contains(waited, "the disk of n3 has stalled") {
@@ -145,7 +145,7 @@ func TestIntegrationStatusNamesEveryNodeWhoseObjectStoreFails(t *testing.T) {
 			})
 			reads.Store(failsReads)
 			writes.Store(true)
-			n1.await("cluster status", "OBJECT STORE  it fails on n1, n2, n3")
+			n1.await("cluster status", "OBJECT STORE  It fails on n1, n2, n3")
 		})
 	}
 }

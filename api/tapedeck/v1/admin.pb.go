@@ -4290,7 +4290,9 @@ type GetClusterRequest struct {
 	PushSubscriptionId uint64 `protobuf:"varint,3,opt,name=push_subscription_id,json=pushSubscriptionId,proto3" json:"push_subscription_id,omitempty"`
 	// With identity_only, also return refusals, which needs the monitor permission. Nodes use it to answer
 	// GetSubscription and GetGroup. It cannot be relayed.
-	Refusals      bool `protobuf:"varint,4,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	Refusals bool `protobuf:"varint,4,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	// What to check for alarms. It cannot be combined with the other fields.
+	AlarmScope    AlarmScope `protobuf:"varint,5,opt,name=alarm_scope,json=alarmScope,proto3,enum=tapedeck.v1.AlarmScope" json:"alarm_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4353,6 +4355,13 @@ func (x *GetClusterRequest) GetRefusals() bool {
 	return false
 }
 
+func (x *GetClusterRequest) GetAlarmScope() AlarmScope {
+	if x != nil {
+		return x.AlarmScope
+	}
+	return AlarmScope_ALARM_SCOPE_UNSPECIFIED
+}
+
 type GetClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The responding node.
@@ -4386,8 +4395,10 @@ type GetClusterResponse struct {
 	CutLinks []*CutLink `protobuf:"bytes,14,rep,name=cut_links,json=cutLinks,proto3" json:"cut_links,omitempty"`
 	// The number of replicas that the responding node gives a topic that is created without one.
 	DefaultReplicas uint32 `protobuf:"varint,15,opt,name=default_replicas,json=defaultReplicas,proto3" json:"default_replicas,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Unset with identity_only, and if the responding node runs release 0.7.0.
+	AlarmReport   *AlarmReport `protobuf:"bytes,16,opt,name=alarm_report,json=alarmReport,proto3" json:"alarm_report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -4523,6 +4534,13 @@ func (x *GetClusterResponse) GetDefaultReplicas() uint32 {
 		return x.DefaultReplicas
 	}
 	return 0
+}
+
+func (x *GetClusterResponse) GetAlarmReport() *AlarmReport {
+	if x != nil {
+		return x.AlarmReport
+	}
+	return nil
 }
 
 // CutLink names two nodes between which packets do not pass, in one direction or in both.
@@ -4664,9 +4682,10 @@ type NodeInfo struct {
 	SignOfLife string `protobuf:"bytes,13,opt,name=sign_of_life,json=signOfLife,proto3" json:"sign_of_life,omitempty"`
 	// True if the node runs on another data directory than disk, such as an empty one, and has not rejoined yet.
 	OtherDirectory bool `protobuf:"varint,14,opt,name=other_directory,json=otherDirectory,proto3" json:"other_directory,omitempty"`
-	// True if the node's disk completes no writes. Only the node itself reports this; to the others it is not reachable.
+	// True if the node's disk completes no writes. Only the node itself knows (see AlarmScope); to the others it
+	// is not reachable.
 	DiskStalled bool `protobuf:"varint,15,opt,name=disk_stalled,json=diskStalled,proto3" json:"disk_stalled,omitempty"`
-	// True if the node cannot read or write the cluster's object store. Only the node itself reports this.
+	// True if the node cannot read or write the cluster's object store. Only the node itself knows.
 	ObjectStoreUnusable bool `protobuf:"varint,16,opt,name=object_store_unusable,json=objectStoreUnusable,proto3" json:"object_store_unusable,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -4838,10 +4857,11 @@ type GroupInfo struct {
 	LacksReplicas bool `protobuf:"varint,11,opt,name=lacks_replicas,json=lacksReplicas,proto3" json:"lacks_replicas,omitempty"`
 	// True if RecoveryService.ListLosses lists the group, as far as the responding node knows.
 	Recovered bool `protobuf:"varint,12,opt,name=recovered,proto3" json:"recovered,omitempty"`
-	// True if the responding node's replica has corrupt or missing messages that it could not repair.
+	// True if a replica has corrupt or missing messages that it could not repair. Only its own node knows; see AlarmScope.
 	Unrepaired bool `protobuf:"varint,13,opt,name=unrepaired,proto3" json:"unrepaired,omitempty"`
 	// True if the partition refuses publishes with DISK_FULL, because each of its quorums needs a nearly full disk.
-	LacksSpace    bool `protobuf:"varint,14,opt,name=lacks_space,json=lacksSpace,proto3" json:"lacks_space,omitempty"`
+	LacksSpace    bool        `protobuf:"varint,14,opt,name=lacks_space,json=lacksSpace,proto3" json:"lacks_space,omitempty"`
+	Health        GroupHealth `protobuf:"varint,15,opt,name=health,proto3,enum=tapedeck.v1.GroupHealth" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4972,6 +4992,13 @@ func (x *GroupInfo) GetLacksSpace() bool {
 		return x.LacksSpace
 	}
 	return false
+}
+
+func (x *GroupInfo) GetHealth() GroupHealth {
+	if x != nil {
+		return x.Health
+	}
+	return GroupHealth_GROUP_HEALTH_UNSPECIFIED
 }
 
 // ReplicaInfo is one member of a raft group.
@@ -5498,7 +5525,7 @@ var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x16tapedeck/v1/push.proto\x1a\x19tapedeck/v1/redrive.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
+	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/alarm.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x16tapedeck/v1/push.proto\x1a\x19tapedeck/v1/redrive.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -5949,12 +5976,14 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x15DeleteSnapshotRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteSnapshotResponse\"\x9a\x01\n" +
+	"\x16DeleteSnapshotResponse\"\xd4\x01\n" +
 	"\x11GetClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\ridentity_only\x18\x02 \x01(\bR\fidentityOnly\x120\n" +
 	"\x14push_subscription_id\x18\x03 \x01(\x04R\x12pushSubscriptionId\x12\x1a\n" +
-	"\brefusals\x18\x04 \x01(\bR\brefusals\"\xbc\x05\n" +
+	"\brefusals\x18\x04 \x01(\bR\brefusals\x128\n" +
+	"\valarm_scope\x18\x05 \x01(\x0e2\x17.tapedeck.v1.AlarmScopeR\n" +
+	"alarmScope\"\xf9\x05\n" +
 	"\x12GetClusterResponse\x12\x12\n" +
 	"\x04self\x18\x01 \x01(\tR\x04self\x12\x1f\n" +
 	"\vmap_version\x18\x02 \x01(\x04R\n" +
@@ -5974,7 +6003,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x13access_current_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x11accessCurrentTime\x128\n" +
 	"\brefusals\x18\r \x03(\v2\x1c.tapedeck.v1.ConsumerRefusalR\brefusals\x121\n" +
 	"\tcut_links\x18\x0e \x03(\v2\x14.tapedeck.v1.CutLinkR\bcutLinks\x12)\n" +
-	"\x10default_replicas\x18\x0f \x01(\rR\x0fdefaultReplicas\"<\n" +
+	"\x10default_replicas\x18\x0f \x01(\rR\x0fdefaultReplicas\x12;\n" +
+	"\falarm_report\x18\x10 \x01(\v2\x18.tapedeck.v1.AlarmReportR\valarmReport\"<\n" +
 	"\aCutLink\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6002,7 +6032,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"signOfLife\x12'\n" +
 	"\x0fother_directory\x18\x0e \x01(\bR\x0eotherDirectory\x12!\n" +
 	"\fdisk_stalled\x18\x0f \x01(\bR\vdiskStalled\x122\n" +
-	"\x15object_store_unusable\x18\x10 \x01(\bR\x13objectStoreUnusable\"\xb3\x03\n" +
+	"\x15object_store_unusable\x18\x10 \x01(\bR\x13objectStoreUnusable\"\xe5\x03\n" +
 	"\tGroupInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.tapedeck.v1.GroupKindR\x04kind\x12\x14\n" +
@@ -6021,7 +6051,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"unrepaired\x18\r \x01(\bR\n" +
 	"unrepaired\x12\x1f\n" +
 	"\vlacks_space\x18\x0e \x01(\bR\n" +
-	"lacksSpace\"_\n" +
+	"lacksSpace\x120\n" +
+	"\x06health\x18\x0f \x01(\x0e2\x18.tapedeck.v1.GroupHealthR\x06health\"_\n" +
 	"\vReplicaInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -6182,7 +6213,10 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*DeadLetterBacklog)(nil),          // 76: tapedeck.v1.DeadLetterBacklog
 	(*LostMessages)(nil),               // 77: tapedeck.v1.LostMessages
 	(*SeekCursor)(nil),                 // 78: tapedeck.v1.SeekCursor
-	(*NodePush)(nil),                   // 79: tapedeck.v1.NodePush
+	(AlarmScope)(0),                    // 79: tapedeck.v1.AlarmScope
+	(*NodePush)(nil),                   // 80: tapedeck.v1.NodePush
+	(*AlarmReport)(nil),                // 81: tapedeck.v1.AlarmReport
+	(GroupHealth)(0),                   // 82: tapedeck.v1.GroupHealth
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	64,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
@@ -6303,58 +6337,61 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	39,  // 115: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
 	65,  // 116: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
 	78,  // 117: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	46,  // 118: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 119: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 120: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	79,  // 121: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 122: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	75,  // 123: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 124: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	2,   // 125: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 126: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	3,   // 127: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 128: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 129: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 130: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 131: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 132: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 133: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 134: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 135: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 136: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 137: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 138: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 139: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 140: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 141: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 142: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 143: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 144: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 145: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 146: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 147: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 148: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 149: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 150: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 151: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 152: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 153: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 154: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 155: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 156: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 157: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 158: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 159: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 160: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 161: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 162: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 163: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 164: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	146, // [146:165] is the sub-list for method output_type
-	127, // [127:146] is the sub-list for method input_type
-	127, // [127:127] is the sub-list for extension type_name
-	127, // [127:127] is the sub-list for extension extendee
-	0,   // [0:127] is the sub-list for field type_name
+	79,  // 118: tapedeck.v1.GetClusterRequest.alarm_scope:type_name -> tapedeck.v1.AlarmScope
+	46,  // 119: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 120: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 121: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	80,  // 122: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 123: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	75,  // 124: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 125: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	81,  // 126: tapedeck.v1.GetClusterResponse.alarm_report:type_name -> tapedeck.v1.AlarmReport
+	2,   // 127: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 128: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	82,  // 129: tapedeck.v1.GroupInfo.health:type_name -> tapedeck.v1.GroupHealth
+	3,   // 130: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 131: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 132: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 133: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 134: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 135: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 136: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 137: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 138: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 139: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 140: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 141: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 142: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 143: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 144: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 145: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 146: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 147: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 148: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 149: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 150: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 151: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 152: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 153: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 154: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 155: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 156: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 157: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 158: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 159: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 160: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 161: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 162: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 163: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 164: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 165: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 166: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 167: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	149, // [149:168] is the sub-list for method output_type
+	130, // [130:149] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -6362,6 +6399,7 @@ func file_tapedeck_v1_admin_proto_init() {
 	if File_tapedeck_v1_admin_proto != nil {
 		return
 	}
+	file_tapedeck_v1_alarm_proto_init()
 	file_tapedeck_v1_delivery_proto_init()
 	file_tapedeck_v1_push_proto_init()
 	file_tapedeck_v1_redrive_proto_init()

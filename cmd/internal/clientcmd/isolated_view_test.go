@@ -12,7 +12,11 @@ import (
 
 // viewOfThree is what self sees of one group on three nodes.
 func viewOfThree(self string, reachable ...string) *tapedeckv1.GetClusterResponse {
-	s := &tapedeckv1.GetClusterResponse{Self: self, Groups: []*tapedeckv1.GroupInfo{{}}}
+	s := &tapedeckv1.GetClusterResponse{Self: self, Groups: []*tapedeckv1.GroupInfo{{}},
+		AlarmReport: &tapedeckv1.AlarmReport{}}
+	if len(reachable) == 0 {
+		s.AlarmReport.Alarms = []*tapedeckv1.Alarm{{Kind: tapedeckv1.AlarmKind_ALARM_KIND_NO_QUORUM}}
+	}
 	for _, id := range []string{"n1", "n2", "n3"} {
 		s.Nodes = append(s.Nodes, &tapedeckv1.NodeInfo{Id: id, Reachable: slices.Contains(reachable, id)})
 		s.Groups[0].Replicas = append(s.Groups[0].Replicas, &tapedeckv1.ReplicaInfo{Node: id})
@@ -36,7 +40,7 @@ func TestAnIsolatedNodeDoesNotSpeakForTheCluster(t *testing.T) {
 			}
 			return c.n3, nil
 		}
-		if got := viewWithQuorum(t.Context(), nil, viewOf, viewOfThree("n1")).GetSelf(); got != c.want {
+		if got := nodeWithQuorum(t.Context(), nil, viewOf, viewOfThree("n1")).GetId(); got != c.want {
 			t.Errorf("%s: the view is that of %q, want %q", name, got, c.want)
 		}
 	}

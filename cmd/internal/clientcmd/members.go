@@ -196,11 +196,11 @@ type nodeLine struct {
 
 // run lists the nodes.
 func (c *nodeListCmd) run(ctx context.Context, cl *client.Client, p *printer) error {
-	s, err := cl.GetCluster(ctx)
+	s, err := cl.CheckCluster(ctx, tapedeckv1.AlarmScope_ALARM_SCOPE_NODES)
 	if err != nil {
 		return err
 	}
-	warnOfSilentNodes(p, addNodeReports(ctx, cl, relayedView(min(c.Timeout, viewTimeout)), s))
+	warn(p.std, uncheckedOf(s))
 	lines := nodeLines(s)
 	shares := diskShares(ctx, cl)
 	for i, l := range lines {

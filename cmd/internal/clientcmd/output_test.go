@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -32,28 +31,6 @@ func TestDurationsAreWrittenAsFlagsTakeThem(t *testing.T) {
 	}
 	if got := ago(durationpb.New(24*time.Hour - time.Millisecond)); got != "1d" {
 		t.Errorf("nearly a day is written as %s", got)
-	}
-}
-
-func TestTheClusterTellsLostLeadersFromThoseNeverAskedFor(t *testing.T) {
-	group := func(leader string, nodes ...string) *tapedeckv1.GroupInfo {
-		g := &tapedeckv1.GroupInfo{Leader: leader}
-		for _, n := range nodes {
-			g.Replicas = append(g.Replicas, &tapedeckv1.ReplicaInfo{Node: n})
-		}
-		return g
-	}
-	var out bytes.Buffer
-	if err := new(clusterStatusCmd).show(newPrinter(&cli.Stdio{Out: &out}, false), &tapedeckv1.GetClusterResponse{
-		Self:   "n1",
-		Groups: []*tapedeckv1.GroupInfo{group("n2", "n1", "n2"), group("", "n1", "n2"), group("", "n2"), group("", "n3")},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"without a known leader  1\n", "leader not looked up  2\n"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in %s", want, out.String())
-		}
 	}
 }
 

@@ -47,11 +47,11 @@ func (c *clusterRebalanceCmd) run(ctx context.Context, cl *client.Client, p *pri
 	}
 	cluster := lookAtCluster(ctx, cl)
 	// The plan has no move for a group whose nodes are all up, although too few of them have its data.
-	needsRecovery := len(findLostQuorums(cluster).emptied) > 0
-	if waits && needsRecovery && err == nil {
+	isBeyondRepair := needsRecovery(cluster)
+	if waits && isBeyondRepair && err == nil {
 		err = errors.New("groups without a quorum cannot be repaired by moving replicas")
 	}
-	err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan, needsRecovery) }), err)
+	err = errors.Join(p.proto(plan, func() error { return showPlan(p, plan, isBeyondRepair) }), err)
 	noteMissingNodes(p.std, cluster)
 	return err
 }
@@ -67,26 +67,12 @@ func lookAtCluster(ctx context.Context, cl *client.Client) *tapedeckv1.GetCluste
 // noteMissingNodes explains lost quorums. If there are none, it names the cut links, and the nodes that are down,
 // which the plan omits once their replicas are replaced.
 func noteMissingNodes(std *cli.Stdio, s *tapedeckv1.GetClusterResponse) {
-	if text := findLostQuorums(s).explain(); text != "" {
-		std.Notef("%s", text)
+	if lost := findAlarm(s, tapedeckv1.AlarmKind_ALARM_KIND_NO_QUORUM); lost != nil {
+		printAlarm(std.Err, lost)
 		return
 	}
-	running := map[string]bool{s.GetSelf(): true}
-	for _, link := range s.GetCutLinks() {
-		std.Notef("%s", describeCutLink(link))
-		running[link.GetNode()], running[link.GetOtherNode()] = true, true
-	}
-	var down []string
-	for _, n := range s.GetNodes() {
-		if sign := n.GetSignOfLife(); sign != "" {
-			std.Notef("%s may be running: %s", n.GetId(), sign)
-		} else if !n.GetReachable() && !running[n.GetId()] {
-			down = append(down, n.GetId())
-		}
-	}
-	if len(down) > 0 {
-		std.Notef("%s cannot reach %s; drain and remove any node that will not return", s.GetSelf(), strings.Join(down, ", "))
-	}
+	printAlarm(std.Err, findAlarm(s, tapedeckv1.AlarmKind_ALARM_KIND_CUT_LINK))
+	printAlarm(std.Err, findAlarm(s, tapedeckv1.AlarmKind_ALARM_KIND_NODE_UNREACHABLE))
 }
 
 // wait returns the last plan, and an error unless it is empty.

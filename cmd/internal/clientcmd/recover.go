@@ -59,7 +59,7 @@ func listLosses(ctx context.Context, cl *client.Client, p *printer) error {
 	list := &tapedeckv1.ListLossesResponse{Losses: losses, AccessSuspended: cluster.GetAccessSuspended()}
 	return p.proto(list, func() error {
 		// Damage is no part of the record, because a file that is put back ends it.
-		defer showUnreadable(p, cluster)
+		defer printAlarm(p.out, findAlarm(cluster, tapedeckv1.AlarmKind_ALARM_KIND_UNREADABLE_MESSAGES))
 		if len(losses) == 0 {
 			return p.value(nil, "no losses are recorded")
 		}

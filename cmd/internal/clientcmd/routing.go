@@ -85,14 +85,24 @@ func relayedView(timeout time.Duration) viewFunc {
 // directView connects to the node's own address.
 func directView(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
 ) (*tapedeckv1.GetClusterResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
+	defer cancel()
+	return askDirectly(ctx, cl, node, func(ctx context.Context, direct *client.Client,
+	) (*tapedeckv1.GetClusterResponse, error) {
+		return direct.GetCluster(ctx)
+	})
+}
+
+// askDirectly calls ask with a client of only one node.
+func askDirectly(ctx context.Context, cl *client.Client, node *tapedeckv1.NodeInfo,
+	ask func(context.Context, *client.Client) (*tapedeckv1.GetClusterResponse, error),
+) (*tapedeckv1.GetClusterResponse, error) {
 	direct, err := cl.Direct(node.GetAddress())
 	if err != nil {
 		return nil, err
 	}
 	defer direct.Close()
-	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
-	defer cancel()
-	view, err := direct.GetCluster(ctx)
+	view, err := ask(ctx, direct)
 	if err == nil && view.GetSelf() != node.GetId() {
 		return nil, fmt.Errorf("%s leads to node %s", node.GetAddress(), view.GetSelf())
 	}

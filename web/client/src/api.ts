@@ -1,5 +1,6 @@
 // The generated request, response and service types.
 export * from "./gen/tapedeck/v1/admin_pb.js";
+export * from "./gen/tapedeck/v1/alarm_pb.js";
 export * from "./gen/tapedeck/v1/auth_pb.js";
 export * from "./gen/tapedeck/v1/cluster_pb.js";
 export * from "./gen/tapedeck/v1/dead_letter_pb.js";

@@ -233,7 +233,7 @@ type AdminServiceClient interface {
 	CreateSnapshot(context.Context, *v1.CreateSnapshotRequest) (*v1.CreateSnapshotResponse, error)
 	ListSnapshots(context.Context, *v1.ListSnapshotsRequest) (*v1.ListSnapshotsResponse, error)
 	DeleteSnapshot(context.Context, *v1.DeleteSnapshotRequest) (*v1.DeleteSnapshotResponse, error)
-	// GetCluster returns the responding node's view of the nodes and raft groups.
+	// GetCluster returns the responding node's view of the nodes and raft groups, and the alarms.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// MovePartition starts moving one replica. Poll GetCluster for completion.
 	MovePartition(context.Context, *v1.MovePartitionRequest) (*v1.MovePartitionResponse, error)
@@ -277,7 +277,7 @@ type AdminServiceHandler interface {
 	CreateSnapshot(context.Context, *v1.CreateSnapshotRequest) (*v1.CreateSnapshotResponse, error)
 	ListSnapshots(context.Context, *v1.ListSnapshotsRequest) (*v1.ListSnapshotsResponse, error)
 	DeleteSnapshot(context.Context, *v1.DeleteSnapshotRequest) (*v1.DeleteSnapshotResponse, error)
-	// GetCluster returns the responding node's view of the nodes and raft groups.
+	// GetCluster returns the responding node's view of the nodes and raft groups, and the alarms.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// MovePartition starts moving one replica. Poll GetCluster for completion.
 	MovePartition(context.Context, *v1.MovePartitionRequest) (*v1.MovePartitionResponse, error)

@@ -214,6 +214,9 @@ func (n admin) DeleteSubscription(
 func (n admin) GetCluster(
 	ctx context.Context, req *tapedeckv1.GetClusterRequest,
 ) (*tapedeckv1.GetClusterResponse, error) {
+	if err := checkAlarmScope(req); err != nil {
+		return nil, n.WireError(err)
+	}
 	switch {
 	case req.GetPushSubscriptionId() != 0 && req.GetNode() != "":
 		return nil, n.WireError(model.Invalid("push_subscription_id", "cannot be used with node"))
@@ -258,6 +261,7 @@ func (n admin) GetCluster(
 	if usage := n.Engine.DiskUsage(); usage != nil {
 		view.DiskUsage = &tapedeckv1.DiskUsage{FreeBytes: usage.FreeBytes, SizeBytes: usage.SizeBytes}
 	}
+	n.addAlarms(ctx, view, req.GetAlarmScope())
 	return n.forClients(ctx, view), nil
 }
 

@@ -39,6 +39,7 @@ type Dispatcher struct {
 	Intercept   Interceptor
 
 	peerRefusals refusalPeers
+	surveys      surveys
 }
 
 type (

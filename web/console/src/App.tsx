@@ -11,6 +11,7 @@ import { SubscriptionPage } from "./pages/Subscription";
 import { SubscriptionsPage } from "./pages/Subscriptions";
 import { TopicPage } from "./pages/Topic";
 import { TopicsPage } from "./pages/Topics";
+import { useFocusRecovery } from "./ui/focus";
 import { Brand, Card, Page } from "./ui/layout";
 import { useParams } from "./ui/params";
 import { Empty, Loaded, Toast } from "./ui/status";
@@ -25,6 +26,7 @@ const sections = [
 
 export function App() {
   const identity = useIdentity();
+  useFocusRecovery();
   if (identity.data === null) return <SignInPage />;
   return (
     <div className="app">

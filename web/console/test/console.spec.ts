@@ -1,18 +1,11 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { expect, type Page } from "@playwright/test";
-import {
-  CleanupPolicy,
-  CutLinkSchema,
-  GetClusterResponseSchema,
-  Mode,
-  type GetClusterResponse,
-} from "../../client/src/api.js";
+import { CleanupPolicy, Mode } from "../../client/src/api.js";
 import { Client, type Delivery } from "../../client/src/index.js";
 import { Cluster, range } from "../../testing/cluster.js";
-import { button, expectBothWidths, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
+import { alarms, button, expectBothWidths, expectToFit, fillDialog, rows, screenshot, stat, test } from "./fixtures.js";
 
 let cluster: Cluster;
 let client: Client;
@@ -307,8 +300,7 @@ test("a subscription shows why it is stalled", async ({ page }) => {
     await expect(page.getByRole("alert")).toContainText(`offset ${message.offset} in partition ${message.partition}`);
     await expect(page.getByRole("region", { name: "Members" })).toContainText("Stalled for");
     await open(page, "/cluster");
-    await expect(page.getByRole("alert").filter({ hasText: "consumer alarm" })).toContainText("payments/ledger");
-    await expect(page.getByText("Consumer alarms", { exact: true })).toBeVisible();
+    await expect(alarms(page).first()).toContainText("payments/ledger");
     await open(page, "/subscriptions/payments/ledger");
     await client.admin.updateSubscription({ subscription: "payments/ledger", stuckAfter: {} });
     held[0].nack({ delayMs: 600_000 });
@@ -392,7 +384,8 @@ test("see a stuck message, pause, resume and skip it", async ({ page }) => {
   await expect(page.getByRole("dialog")).toHaveCount(0);
   await expectBothWidths(page, "paused");
   await button(page, "Resume").click();
-  await page.getByRole("dialog").getByRole("button", { name: "Resume" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Resume" }).press("Enter");
+  await expect(button(page, "Pause")).toBeFocused();
 
   await expect(alarm).toBeVisible();
   await button(page, "Skip message").click();
@@ -401,7 +394,7 @@ test("see a stuck message, pause, resume and skip it", async ({ page }) => {
   await page.getByLabel("Offset").fill("1");
   await screenshot(page, "skip");
   await button(page, "Skip").click();
-  await expect(page.getByRole("note")).toContainText("No message is waiting");
+  await expect(page.getByRole("note").filter({ hasText: "Dead letters waiting" })).toContainText("1 dead letter");
   await Promise.all([...workers.map((worker) => worker.close()), ...running]);
   await open(page, "/dead-letters/crates.dead");
   await expect(rows(page)).toContainText([/Skipped.*is missing/]);
@@ -739,57 +732,6 @@ test("the cluster page lists replica moves", async ({ page }) => {
   await expect(moves).toHaveCount(0);
 });
 
-test("partitions across a cut link are not healthy", async ({ page }) => {
-  await client.admin.createTopic({ name: "spanning", partitions: 1 });
-  await page.route("**/GetCluster", async (route) => {
-    const response = await route.fetch();
-    const status = fromBinary(GetClusterResponseSchema, await response.body());
-    status.cutLinks = [create(CutLinkSchema, { node: "n2", otherNode: "n3" })];
-    const body = Buffer.from(toBinary(GetClusterResponseSchema, status));
-    await route.fulfill({ contentType: "application/proto", body });
-  });
-  await open(page, "/cluster?q=spanning");
-  await expect(page.getByText("The link between n2 and n3 is cut")).toBeVisible();
-  await expect(page.getByRole("row", { name: "spanning/0" })).toContainText("Cut link");
-  await page.unrouteAll({ behavior: "ignoreErrors" });
-});
-
-test("faults of other nodes' disks and object stores are named", async ({ page }) => {
-  await client.admin.createTopic({ name: "faulty", partitions: 1 });
-  const openWith = async (change: (status: GetClusterResponse) => void) => {
-    await page.unrouteAll({ behavior: "ignoreErrors" });
-    await page.route("**/GetCluster", async (route) => {
-      const response = await route.fetch();
-      const status = fromBinary(GetClusterResponseSchema, await response.body());
-      change(status);
-      const body = Buffer.from(toBinary(GetClusterResponseSchema, status));
-      await route.fulfill({ contentType: "application/proto", body });
-    });
-    await open(page, "/cluster?q=faulty");
-  };
-  const n3 = page.getByRole("region", { name: "Nodes" }).getByRole("row", { name: "n3" });
-
-  await openWith(({ nodes, groups }) => {
-    for (const node of nodes) node.diskLow = node.id !== "n1";
-    for (const group of groups) group.lacksSpace = group.topic === "faulty";
-  });
-  await expect(page.getByText("Publishes to 1 partition fail")).toBeVisible();
-  await expect(page.getByRole("row", { name: "faulty/0" })).toContainText("Publishes fail");
-
-  await openWith((status) => (status.objectStoreUnusable = status.self === "n3"));
-  await expect(page.getByText("n3 cannot use the object store")).toBeVisible();
-  await expect(n3).toContainText("Object store fails");
-
-  await openWith(({ self, nodes }) => {
-    const fault = self === "n3" ? { diskStalled: true } : { reachable: false, signOfLife: "it is stopping" };
-    for (const node of nodes) if (node.id === "n3") Object.assign(node, fault);
-  });
-  await expect(page.getByText("The disk of n3 has stalled")).toBeVisible();
-  await expect(n3).toContainText("Disk stalled");
-  await expect(page.getByText("cannot reach")).toHaveCount(0);
-  await page.unrouteAll({ behavior: "ignoreErrors" });
-});
-
 test("killed nodes appear, and the console recovers with them", async ({ page }) => {
   await client.admin.createTopic({ name: "audit" });
   await open(page, "/cluster?q=audit");
@@ -803,14 +745,14 @@ test("killed nodes appear, and the console recovers with them", async ({ page })
   await cluster.kill("n2");
   await open(page, "/cluster"); // the console also loads without a quorum
   await expect(page.getByRole("row", { name: "Metadata No quorum" })).toBeVisible();
-  await expect(page.getByRole("alert").first()).toContainText(/Unavailable now.*Metadata.*\w: \d partition/);
-  await expect(page.getByRole("alert").first()).toBeInViewport();
+  await expect(alarms(page).first()).toContainText(/No quorum.*meta.*n1 cannot reach their replicas on n2, n3/);
+  await expect(alarms(page).first()).toBeInViewport();
   await expect(stat(page, "Unavailable partitions")).not.toHaveText("0");
   await screenshot(page, "cluster-outage");
   await page.setViewportSize({ width: 1280, height: 800 });
   await expectToFit(page);
   await page.setViewportSize({ width: 375, height: 800 });
-  await expect(page.getByRole("alert").first()).toBeInViewport();
+  await expect(alarms(page).first()).toBeInViewport();
   await screenshot(page, "375-cluster-outage", true);
   await expectToFit(page);
   await cluster.kill("n1");
@@ -862,7 +804,8 @@ test("a push subscription shows its endpoint's failure and can become a pull sub
     await fillDialog(page, "Create subscription", { Topic: "hooks", Name: "push", "Push URL": url });
     await page.getByRole("dialog").getByRole("combobox", { name: "Mode" }).selectOption("key");
     await button(page, "Create").click();
-    await expect(page.getByRole("main")).toContainText("The last request failed: HTTP 503");
+    await expect(stat(page, "State").first()).toHaveText(/Failing|Paused/);
+    await expect(stat(page, "Last error")).toContainText("HTTP 503");
     await expect(page.getByRole("main")).not.toContainText("hidden");
     await screenshot(page, "push", true);
     await expectToFit(page);

@@ -58,6 +58,7 @@ export async function expectBothWidths(page: Page, name: string) {
 
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).last();
 export const rows = (page: Page) => page.locator("tbody tr");
+export const alarms = (page: Page) => page.getByRole("region", { name: "Alarms" }).getByRole("listitem");
 export const stat = (page: Page, name: string) => page.locator(`dt:text-is("${name}") + dd`);
 
 /** Opens a dialog and fills in its fields by label. */

@@ -24,6 +24,8 @@ class Feed {
   #state: LiveMessages | undefined;
   #cursor: TailCursor | undefined;
   #tail: Tail | undefined;
+  /** Why the last run has ended, until the next one has a tail. */
+  #failure: Error | undefined;
 
   constructor(
     readonly topic: string,
@@ -32,7 +34,11 @@ class Feed {
   ) {}
 
   get snapshot() {
-    return { data: this.#state, error: this.#tail?.trouble ?? null };
+    return { data: this.#state, error: this.#failure ?? this.#tail?.trouble ?? null };
+  }
+
+  fail(error: Error): void {
+    this.#failure = error;
   }
 
   #shows(partition: number): boolean {
@@ -44,6 +50,7 @@ class Feed {
     if (!this.#cursor) await this.#loadNewestPage(signal);
     while (!signal.aborted) {
       this.#tail = await client.tail(this.topic, { from: this.#cursor, maxMessages: tailSize, signal });
+      this.#failure = undefined;
       const restMs = await this.#readUntilTooFast(this.#tail).finally(() => (this.#cursor = this.#tail!.cursor));
       await new Promise((resolve) => setTimeout(resolve, restMs));
       await this.#skipBacklog(this.#cursor!, signal);
@@ -108,25 +115,36 @@ function onVisibilityChange(notify: () => void): () => void {
   return () => document.removeEventListener("visibilitychange", notify);
 }
 
+interface Shown {
+  data: LiveMessages | undefined;
+  error: Error | null;
+  dataUpdatedAt: number;
+}
+
 /** Follows a topic. The result has the shape of a query. */
 export function useLiveMessages(topic: string, topicId: bigint, partition: number | undefined, paused: boolean) {
   const feed = useMemo(() => new Feed(topic, topicId, partition), [topic, topicId, partition]);
-  const [shown, setShown] = useState<{ data: LiveMessages | undefined; error: Error | null }>(feed.snapshot);
+  const [shown, setShown] = useState<Shown>({ ...feed.snapshot, dataUpdatedAt: 0 });
   const [attempt, setAttempt] = useState(0);
   // Over HTTP/1.1 all tabs share six connections, so a hidden tab gives its own up.
   const isHidden = useSyncExternalStore(onVisibilityChange, () => document.hidden);
   useEffect(() => {
     if (paused || isHidden) return;
     const stop = new AbortController();
-    const render = () => {
-      const next = feed.snapshot;
-      setShown((last) => (last.data === next.data && last.error === next.error ? last : next));
+    const show = ({ data, error }: Omit<Shown, "dataUpdatedAt">) => {
+      const now = Date.now();
+      setShown((last) => {
+        if (last.data === data && last.error === error) return last;
+        // A tail is current until its first error.
+        return { data, error, dataUpdatedAt: last.error && error ? last.dataUpdatedAt : now };
+      });
     };
-    let timer = setInterval(render, renderMs);
+    let timer = setInterval(() => show(feed.snapshot), renderMs);
     feed.run(stop.signal).catch((error: Error) => {
       if (stop.signal.aborted) return;
       clearInterval(timer);
-      setShown({ data: feed.snapshot.data, error });
+      feed.fail(error);
+      show(feed.snapshot);
       if (error instanceof TapedeckError && error.retryable) timer = setTimeout(() => setAttempt(attempt + 1), retryMs);
     });
     return () => {

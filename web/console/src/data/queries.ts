@@ -5,7 +5,7 @@ import type { ConsumerGroup, GetTopicResponse } from "@tapedeck/client/api";
 import { sum } from "../format";
 import { mapLimited } from "./concurrency";
 import { countMessages } from "./gaps";
-import { client, hasCode, queryClient } from "./session";
+import { client, hasCode, queryClient, timeoutMs } from "./session";
 
 /** A time in milliseconds and a value. Null is a gap in the chart. */
 export type Sample = [number, number | null];
@@ -19,18 +19,24 @@ export function usePoll<T>(
   intervalMs: number,
   load: (call: { signal: AbortSignal }, previous?: T) => Promise<T>,
 ) {
-  return useQuery<T>({
+  const { data, error, refetch, dataUpdatedAt, isStale } = useQuery<T>({
     queryKey,
     queryFn: ({ signal }) => load({ signal }, queryClient.getQueryData<T>(queryKey)),
     refetchInterval: ({ state }) => !hasCode(state.error, Code.PermissionDenied) && intervalMs,
+    // Data gets this old without an error while the tab is hidden, or the computer sleeps.
+    staleTime: intervalMs + timeoutMs,
+    gcTime: timeoutMs, // a page that is opened again must not start with stale data
+    refetchOnMount: "always",
+    refetchOnWindowFocus: ({ state }) => !hasCode(state.error, Code.PermissionDenied),
     structuralSharing: false,
     meta: { polled: true },
   });
+  return { data, error, refetch, dataUpdatedAt, isOverdue: isStale && data !== undefined };
 }
 
 /** Reloads the polled data after a change. */
 export function refresh(): void {
-  void queryClient.invalidateQueries({ predicate: (query) => query.meta?.polled === true });
+  void queryClient.refetchQueries({ type: "active", predicate: (query) => query.meta?.polled === true });
 }
 
 export function useTopics() {
@@ -49,7 +55,7 @@ export function useSubscriptions(topic = "") {
   );
 }
 
-export async function loadGroups(call: { signal: AbortSignal }) {
+async function loadGroups(call: { signal: AbortSignal }) {
   const groups: ConsumerGroup[] = [];
   let pageToken = "";
   do {

@@ -37,10 +37,10 @@ function includes(data: Uint8Array, part: Uint8Array): boolean {
 
 function matcher(criteria: Criteria): (message: Message) => boolean {
   const [text, key] = [new TextEncoder().encode(criteria.text), new TextEncoder().encode(criteria.key)];
-  const [, name = "", value] = /^([^=]*)(?:=(.*))?$/s.exec(criteria.attribute)!;
+  const [, name = "", value] = /^([^=]*?)(?:\s*=\s*(.*))?$/s.exec(criteria.attribute.trim())!;
   return (m) =>
     (key.length === 0 || (m.key.length === key.length && includes(m.key, key))) &&
-    (!criteria.attribute ||
+    (!criteria.attribute.trim() ||
       (Object.hasOwn(m.attributes, name) && (value ?? m.attributes[name]) === m.attributes[name])) &&
     includes(m.payload, text);
 }

@@ -6,10 +6,12 @@ const tokenKey = "tapedeck.token";
 /** Starts the resources that are consumer groups. */
 export const groupPrefix = "group:";
 const identityKey = ["identity"];
+/** How long a call may take, with its retries. */
+export const timeoutMs = 8000;
 
 // The sign-in page asks for consent before it sends a token without TLS.
 const connect = (token: () => string) =>
-  new Client({ servers: location.origin, token, allowPlaintextToken: true, timeoutMs: 8000 });
+  new Client({ servers: location.origin, token, allowPlaintextToken: true, timeoutMs });
 
 export const client = connect(() => sessionStorage.getItem(tokenKey) ?? "");
 
@@ -23,6 +25,18 @@ export function nullOn<T>(code: Code, call: Promise<T>): Promise<T | null> {
     if (hasCode(error, code)) return null;
     throw error;
   });
+}
+
+/** Throws if `get` finds something. The broker accepts a repeated create, so its response does not tell. */
+export async function refuseExisting(what: string, get: Promise<unknown>): Promise<void> {
+  try {
+    await get;
+  } catch (error) {
+    // The create explains an invalid name, and may be allowed although the get is not.
+    if (hasCode(error, Code.NotFound, Code.InvalidArgument, Code.PermissionDenied)) return;
+    throw error;
+  }
+  throw new Error(`${what} already exists.`);
 }
 
 function onError(error: Error): void {

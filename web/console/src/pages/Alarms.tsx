@@ -1,74 +1,82 @@
-import type { Diagnosis } from "@tapedeck/client/api";
+// Shows the broker's report of the cluster's alarms, in its order.
+
+import type { Alarm, AlarmReport } from "@tapedeck/client/api";
+import { useState } from "react";
 import { Link } from "wouter";
-import { mapLimited } from "../data/concurrency";
-import { listPollMs, loadGroups, usePoll } from "../data/queries";
-import { client } from "../data/session";
 import { count, escapeControls, plural } from "../format";
-import { Name } from "../ui/layout";
-import { Notice } from "../ui/status";
-import { fullName } from "./Subscriptions";
+import { Advice } from "../ui/Diagnosis";
+import { Card, Name } from "../ui/layout";
+import { Badge, Notice } from "../ui/status";
+import { groupPath } from "./Groups";
 
-/** Each subscription takes a request, so a poll looks at no more than this. */
-const maxChecked = 200;
-const maxListed = 5;
+type Props = { report: AlarmReport | undefined };
 
-/** These hold Pub/Sub snapshots and the progress of redrives, and never have a consumer. */
-const internalName = /\/(_snapshot\..*|redrive)$/;
+const firstShown = 10;
 
-interface Diagnosed {
-  name: string;
-  href: string;
-  diagnosis: Diagnosis | undefined;
+const uncheckedOf = (report: Props["report"]) =>
+  report?.unchecked ?? ["This node runs an older release, which reports no alarms."];
+
+export function AlarmBadge({ report }: Props) {
+  const isPartial = uncheckedOf(report).length > 0;
+  if (!report?.total) return isPartial ? <Badge tone="plain">Unknown</Badge> : <Badge tone="good">Healthy</Badge>;
+  return (
+    <Badge tone={report.alarms[0]?.critical ? "bad" : "warn"}>
+      {isPartial && "At least "}
+      {plural(report.total, "alarm")}
+    </Badge>
+  );
 }
 
-export interface Alarms {
-  found: Diagnosed[];
-  unchecked: number;
-}
-
-async function loadAlarms(call: { signal: AbortSignal }): Promise<Alarms> {
-  const { subscriptions } = await client.admin.listSubscriptions({}, call);
-  const names = subscriptions.map(fullName).filter((name) => !internalName.test(name));
-  const diagnosed = await mapLimited(names.slice(0, maxChecked), async (name): Promise<Diagnosed> => {
-    const state = await client.admin.getSubscription({ subscription: name }, call).catch(() => undefined);
-    return { name, href: `/subscriptions/${name}`, diagnosis: state?.diagnosis };
-  });
-  // A share group repeats the diagnosis of its subscriptions, and a group stays long after its last consumer.
-  const groups = (await loadGroups(call).catch(() => []))
-    .filter((group) => group.subscriptions.length === 0 && group.memberCount > 0)
-    .map(({ name, diagnosis }) => ({ name, href: `/groups/${encodeURIComponent(name)}`, diagnosis }));
-  return {
-    found: [...diagnosed, ...groups].filter(({ diagnosis }) => diagnosis?.alarm),
-    unchecked: Math.max(0, names.length - maxChecked),
-  };
-}
-
-export const useAlarms = () => usePoll(["alarms"], listPollMs, loadAlarms).data;
-
-/** Lists the subscriptions and consumer groups whose diagnosis is an alarm. */
-export function AlarmNotices({ found, unchecked }: Alarms) {
+export function Alarms({ report }: Props) {
+  const unchecked = uncheckedOf(report);
   return (
     <>
-      {found.length > 0 && (
-        <Notice tone="bad" title={plural(found.length, "consumer alarm")}>
-          <ul>
-            {found.slice(0, maxListed).map(({ name, href, diagnosis }) => (
-              <li key={href}>
-                <Link href={href}>
-                  <Name>{name}</Name>
-                </Link>
-                : {escapeControls(diagnosis?.summary ?? "")}
-              </li>
-            ))}
-          </ul>
-          {found.length > maxListed && <Link href="/subscriptions">{count(found.length - maxListed)} more</Link>}
-        </Notice>
+      {unchecked.length > 0 && (
+        <div className="partial">
+          <Notice tone="warn" title="Not everything is known">
+            {escapeControls(unchecked.join(" "))}
+          </Notice>
+        </div>
       )}
-      {unchecked > 0 && (
-        <Notice tone="info" title={`This page does not check ${plural(unchecked, "subscription")}`}>
-          The alerts and <code>tapedeck subscription list</code> cover all of them.
-        </Notice>
-      )}
+      {report && report.total > 0 && <AlarmList {...report} />}
     </>
   );
+}
+
+function AlarmList({ alarms, total }: AlarmReport) {
+  const [showsAll, setShowsAll] = useState(false);
+  const shown = showsAll ? alarms : alarms.slice(0, firstShown);
+  const toggle = alarms.length > firstShown && (
+    <button onClick={() => setShowsAll(!showsAll)}>{showsAll ? "Show fewer" : `Show ${count(alarms.length)}`}</button>
+  );
+  const note = shown.length < total ? `The ${count(shown.length)} most urgent of ${count(total)}` : "Most urgent first";
+  return (
+    <Card title="Alarms" note={note} actions={toggle}>
+      <ol className="alarms">
+        {shown.map((alarm) => (
+          <li key={[alarm.kind, alarm.subscription, alarm.consumerGroup, alarm.deadLetterTopic].join()}>
+            <Badge tone={alarm.critical ? "bad" : "warn"}>{alarm.title}</Badge>
+            <div>
+              {linksOf(alarm).map(([name, path]) => (
+                <Link key={path} href={path}>
+                  <Name>{name}</Name>
+                </Link>
+              ))}
+              <p>{escapeControls(alarm.summary)}</p>
+              <div className="muted">
+                <Advice text={alarm.advice} />
+              </div>
+            </div>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}
+
+function linksOf({ subscription, consumerGroup, deadLetterTopic, topics }: Alarm): [name: string, path: string][] {
+  if (subscription) return [[subscription, `/subscriptions/${subscription}`]];
+  if (consumerGroup) return [[consumerGroup, groupPath(consumerGroup)]];
+  if (deadLetterTopic) return [[deadLetterTopic, `/dead-letters/${deadLetterTopic}`]];
+  return topics.map((topic) => [topic, `/topics/${topic}`]);
 }

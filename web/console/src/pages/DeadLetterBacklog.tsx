@@ -28,6 +28,18 @@ export function BacklogBadges({ backlog }: Props) {
   );
 }
 
+export function WaitingLetters({ topic, backlog }: Props & { topic: string }) {
+  return (
+    <Notice tone="warn" title="Dead letters waiting">
+      <Link href={`/dead-letters/${topic}`}>
+        <Name>{topic}</Name>
+      </Link>{" "}
+      holds {backlog.atMost && "at most "}
+      {plural(backlog.waiting, "dead letter")} to redrive or dismiss.
+    </Notice>
+  );
+}
+
 export function BacklogNotices({ backlog }: Props) {
   const lost = `${backlog.atMost ? "at most " : ""}${plural(backlog.lost, "waiting dead letter")}`;
   return (

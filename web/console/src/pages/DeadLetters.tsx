@@ -9,7 +9,7 @@ import { client } from "../data/session";
 import { count, escapeControls, none, plural } from "../format";
 import { Action, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
-import { useParams } from "../ui/params";
+import { useMessageDrawer } from "../ui/params";
 import { Badge, current, EmptyList, Loaded, Notice, Unknown } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { BacklogBadges, BacklogNotices } from "./DeadLetterBacklog";
@@ -249,8 +249,12 @@ function RedriveAll({
 }
 
 function Dismiss({ topic, waiting, letter }: { topic: string; waiting?: bigint; letter?: Message }) {
-  const dismiss = async () =>
-    `Dismissed ${plural(await client.dismissDeadLetters(topic, letter && { message: letter }), "message")}`;
+  const drawer = useMessageDrawer();
+  const dismiss = async () => {
+    const dismissed = await client.dismissDeadLetters(topic, letter && { message: letter });
+    if (letter) drawer.close();
+    return `Dismissed ${plural(dismissed, "message")}`;
+  };
   const all = waiting === undefined ? "all waiting messages" : plural(waiting, "waiting message");
   return (
     <FormDialog title="Dismiss dead letters" submit="Dismiss" disabled={waiting === 0n} onSubmit={dismiss}>
@@ -263,7 +267,7 @@ function Dismiss({ topic, waiting, letter }: { topic: string; waiting?: bigint; 
 }
 
 function RedriveOne({ letter, from }: { letter: Message; from: string }) {
-  const [, set] = useParams();
+  const drawer = useMessageDrawer();
   const topic = letterAttribute(letter, "topic");
   if (!topic) return <Notice tone="info">This message is not a dead letter.</Notice>;
   const error = letterAttribute(letter, "error");
@@ -275,11 +279,12 @@ function RedriveOne({ letter, from }: { letter: Message; from: string }) {
         if (skipped[0]) throw new Error(`The message was skipped: ${skipped[0].reason}`);
       },
     });
-    set({ message: "" });
+    drawer.close();
     return `Republished to ${topic}`;
   };
   return (
     <div className="row wrap">
+      <RedriveState topic={from} letter={letter} />
       <p>
         <strong>Reason:</strong> {escapeControls(letterAttribute(letter, "reason"))}
         {error && (

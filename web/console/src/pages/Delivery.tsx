@@ -16,18 +16,17 @@ type Props = { state: GetSubscriptionResponse };
 
 export function DeliveryActions({ state }: Props) {
   const name = fullName(state);
-  // The keys close an open dialog when somebody else pauses or resumes, instead of turning it into its opposite.
   return (
     <>
       <Action label="Skip message" Icon={SkipForward} needs={[Permission.MANAGE, name]}>
         <SkipDialog state={state} />
       </Action>
       {state.pause ? (
-        <Action key="resume" label="Resume" Icon={Play} needs={[Permission.MANAGE, name]}>
+        <Action label="Resume" Icon={Play} needs={[Permission.MANAGE, name]}>
           <ResumeDialog state={state} />
         </Action>
       ) : (
-        <Action key="pause" label="Pause" Icon={Pause} needs={[Permission.MANAGE, name]}>
+        <Action label="Pause" Icon={Pause} needs={[Permission.MANAGE, name]}>
           <PauseDialog name={name} />
         </Action>
       )}

@@ -1,15 +1,14 @@
 import type { GetGroupResponse, GroupPartition } from "@tapedeck/client/api";
 import { UserRound } from "lucide-react";
 import { Link } from "wouter";
-import { findingOf, namesCause } from "../data/diagnosis";
 import { max } from "../data/messages";
 import { useGroup } from "../data/queries";
 import { client } from "../data/session";
 import { count, escapeControls, none, plural, sum } from "../format";
-import { FindingNotice } from "../ui/Diagnosis";
+import { DiagnosisBadge, DiagnosisNotice } from "../ui/Diagnosis";
 import { DeleteAction } from "../ui/dialog";
 import { Bar, Card, Name, Page, Stats } from "../ui/layout";
-import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
+import { Badge, current, Empty, Loaded, Notice, PageStatus } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { lossStat } from "./Counts";
 import { GroupState } from "./Groups";
@@ -34,7 +33,7 @@ export function GroupPage({ name }: { name: string }) {
     <Page
       title={name}
       parent={["Groups", "/groups"]}
-      badge={group && !query.error && <GroupState group={group} />}
+      badge={<PageStatus query={query}>{({ group }) => group && <GroupState group={group} />}</PageStatus>}
       actions={
         group && (
           <>
@@ -53,6 +52,7 @@ export function GroupPage({ name }: { name: string }) {
       <Loaded query={query}>
         {(state) => (
           <>
+            {state.group?.diagnosis && <DiagnosisNotice diagnosis={state.group.diagnosis} />}
             <Summary state={state} />
             <Members state={state} />
             {!isShareGroup && <Partitions state={state} />}
@@ -78,29 +78,13 @@ function ShareSummary({ refs }: { refs: string[] }) {
 
 function Summary({ state: { group, members, partitions } }: Props) {
   const unavailable = partitions.filter(({ error }) => error);
-  if (group?.subscriptions.length)
-    return (
-      <>
-        {namesCause(group.diagnosis) && <FindingNotice finding={findingOf(group.diagnosis)} />}
-        <ShareSummary refs={group.subscriptions} />
-      </>
-    );
+  if (group?.subscriptions.length) return <ShareSummary refs={group.subscriptions} />;
   const topics = new Set(partitions.map(({ topic }) => topic));
-  const diagnosis = group?.diagnosis;
-  const isUnattended = members.length === 0 && !!group?.lag;
-  // "The consumers are keeping up" would contradict the other notices.
-  const showsDiagnosis = namesCause(diagnosis) || (unavailable.length === 0 && !isUnattended);
   return (
     <>
-      {diagnosis && showsDiagnosis && <FindingNotice finding={findingOf(diagnosis)} />}
       {unavailable[0] && (
         <Notice tone="bad" title={`${plural(unavailable.length, "partition")} unavailable`}>
           {unavailable[0].error}
-        </Notice>
-      )}
-      {isUnattended && !namesCause(diagnosis) && (
-        <Notice tone="warn" title="No members">
-          No consumer is in the group, and the backlog is {plural(group.lag!, "message")}.
         </Notice>
       )}
       <Stats
@@ -139,11 +123,7 @@ function Members({ state }: Props) {
                     static
                   </span>
                 )}
-                {member.diagnosis && (
-                  <span className="chip bad" title={escapeControls(member.diagnosis.summary)}>
-                    {findingOf(member.diagnosis).label}
-                  </span>
-                )}
+                {member.diagnosis && <DiagnosisBadge diagnosis={member.diagnosis} />}
                 {member.spare && (
                   <span className="chip plain" title="Its topics have fewer partitions than the group has members">
                     spare

@@ -1,13 +1,15 @@
 import type { ConsumerGroup } from "@tapedeck/client/api";
 import { UsersRound } from "lucide-react";
 import { Link } from "wouter";
-import { findingOf } from "../data/diagnosis";
 import { useGroups } from "../data/queries";
 import { count, escapeControls, none } from "../format";
-import { DiagnosisCell } from "../ui/Diagnosis";
+import { DiagnosisCell, isOk } from "../ui/Diagnosis";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded } from "../ui/status";
 import { PagedTable } from "../ui/table";
+
+/** A name can be any text, such as "..", so it cannot be part of the path. */
+export const groupPath = (name: string) => `/groups?name=${encodeURIComponent(name)}`;
 
 const isRebalancing = ({ state }: ConsumerGroup) => state !== "Stable" && state !== "Empty";
 
@@ -22,7 +24,7 @@ export function GroupState({ group }: { group: ConsumerGroup }) {
       </Badge>
     );
   if (group.diagnosis?.alarm) return <Badge tone="bad">{group.state}</Badge>;
-  return <Badge tone={group.state === "Stable" ? "good" : group.lag ? "warn" : "plain"}>{group.state}</Badge>;
+  return <Badge tone={group.state === "Stable" && isOk(group.diagnosis) ? "good" : "plain"}>{group.state}</Badge>;
 }
 
 export function GroupsPage() {
@@ -58,15 +60,14 @@ export function GroupList({ topic }: { topic?: string }) {
             {(group) => (
               <tr key={group.name}>
                 <th scope="row" className="name">
-                  {/* A name can be any text, such as "..", so it cannot be part of the path. */}
-                  <Link href={`/groups?name=${encodeURIComponent(group.name)}`}>
+                  <Link href={groupPath(group.name)}>
                     <Name>{group.name}</Name>
                   </Link>
                 </th>
                 <td>
                   <GroupState group={group} />
                 </td>
-                <DiagnosisCell finding={group.diagnosis && findingOf(group.diagnosis)} />
+                <DiagnosisCell diagnosis={group.diagnosis} />
                 <td className="key">{escapeControls(group.protocol) || none}</td>
                 <td className="number">{count(group.memberCount)}</td>
                 <td className="number">{group.lag === undefined ? "Unknown" : count(group.lag)}</td>

@@ -10,7 +10,7 @@ import { client } from "../data/session";
 import { bytes, count, escapeControls, none, plural, preview, sum, time } from "../format";
 import { Dialog, Field } from "../ui/dialog";
 import { Card, Facts } from "../ui/layout";
-import { useParams } from "../ui/params";
+import { useMessageDrawer, useParams } from "../ui/params";
 import { Payload } from "../ui/Payload";
 import { Badge, Empty, Loaded } from "../ui/status";
 import { Table } from "../ui/table";
@@ -260,10 +260,10 @@ const MessageRow = memo(function MessageRow({
   message,
   columns,
 }: { message: Message } & Pick<BrowserProps, "columns">) {
-  const [, set] = useParams();
+  const drawer = useMessageDrawer();
   // The button makes the row's click handler available to the keyboard.
   return (
-    <tr className="clickable" onClick={() => set({ message: positionOf(message) })}>
+    <tr className="clickable" onClick={() => drawer.open(positionOf(message))}>
       <td>
         <button className="link" aria-haspopup="dialog">
           {time(message.appendTime, true)}
@@ -288,9 +288,8 @@ const MessageRow = memo(function MessageRow({
 
 /** Shows the message that the URL names. */
 export function MessageDetails(props: BrowserProps) {
-  const [get, set] = useParams();
-  const position = get("message");
-  return position && <Details key={position} {...props} position={position} onClose={() => set({ message: "" })} />;
+  const { position, close } = useMessageDrawer();
+  return position && <Details key={position} {...props} position={position} onClose={close} />;
 }
 
 function Details({ topic, actions, position, onClose }: BrowserProps & { position: string; onClose: () => void }) {

@@ -8,10 +8,10 @@ function parseAttributes(text: string): Record<string, string> {
   const attributes = new Map<string, string>();
   for (const line of text.split("\n").filter((line) => line.trim())) {
     const at = line.indexOf("=");
-    if (at < 1) throw new Error(`The attribute "${line}" must have the form name=value.`);
-    const name = line.slice(0, at);
+    const name = line.slice(0, at).trim();
+    if (at < 0 || !name) throw new Error(`The attribute "${line}" must have the form name=value.`);
     if (attributes.has(name)) throw new Error(`The attribute "${name}" appears twice.`);
-    attributes.set(name, line.slice(at + 1));
+    attributes.set(name, line.slice(at + 1).trim());
   }
   return Object.fromEntries(attributes);
 }
@@ -72,7 +72,7 @@ export function Publish({ topic }: { topic: GetTopicResponse }) {
       <Field label="Payload">
         <textarea name="payload" rows={8} />
       </Field>
-      <Field label="Attributes" hint="One name=value per line.">
+      <Field label="Attributes" hint="One name=value per line. Spaces around both are left out.">
         <textarea name="pairs" rows={2} />
       </Field>
       <Field label="Delay" hint="Schedules the message, for example 90s or 7d.">

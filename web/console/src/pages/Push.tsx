@@ -1,4 +1,4 @@
-import { PushFormat, type PushSettings, type PushStatus } from "@tapedeck/client/api";
+import { PushFormat, PushState, type PushSettings, type PushStatus } from "@tapedeck/client/api";
 import { none, time } from "../format";
 import { Card, Facts, Name } from "../ui/layout";
 
@@ -14,6 +14,13 @@ const formats: Partial<Record<PushFormat, string>> = {
   [PushFormat.PUBSUB_METADATA]: "Payload with Pub/Sub headers",
 };
 
+const states: Partial<Record<PushState, string>> = {
+  [PushState.ACTIVE]: "Active",
+  [PushState.FAILING]: "Failing",
+  [PushState.PAUSED]: "Paused until the endpoint recovers",
+  [PushState.BLOCKED]: "Blocked",
+};
+
 export function PushCard({ push, status }: { push: PushSettings; status?: PushStatus }) {
   return (
     <Card title="Push">
@@ -26,6 +33,10 @@ export function PushCard({ push, status }: { push: PushSettings; status?: PushSt
           ),
           Format: `${formats[push.format] ?? "Unknown"}, ${push.signed ? "signed" : "unsigned"}`,
           ...(push.contentType && { "Content type": push.contentType }),
+          State:
+            (states[status?.state ?? PushState.UNSPECIFIED] ?? "Unknown") +
+            (status?.reason ? `: ${status.reason}` : ""),
+          ...(status?.warnings.length && { Warnings: status.warnings.join("; ") }),
           Principal: push.principal || none,
           Node: status?.node || none,
           "Requests in flight": `${status?.inFlight ?? 0} of ${push.concurrency}`,

@@ -15,7 +15,7 @@ const localTime = (iso: string) => (iso ? time(new Date(iso)) : "");
 /** The form's values are in the URL. A search starts only when the user asks, because it can read a lot. */
 export function Search({ topic }: { topic: GetTopicResponse }) {
   const [get, set] = useParams();
-  const { scan, running, error, start, resume, cancel } = useSearch(topic.name);
+  const { scan, running, error, start, resume, cancel } = useSearch(topic, get);
   const submit = (form: FormData) => {
     const criteria = Object.fromEntries(names.map((name) => [name, form.get(name)])) as Record<keyof Criteria, string>;
     for (const name of ["since", "until"] as const) criteria[name] &&= new Date(criteria[name]).toISOString();
@@ -92,8 +92,24 @@ export function Search({ topic }: { topic: GetTopicResponse }) {
   );
 }
 
-function useSearch(topic: string) {
-  const [state, setState] = useState<{ criteria?: Criteria; scan?: Scan; running?: boolean; error?: Error }>({});
+interface SearchState {
+  criteria?: Criteria;
+  scan?: Scan;
+  running?: boolean;
+  error?: Error;
+}
+
+/** The last search, which outlives its page so that Back returns to the results. */
+let last: { topicId: bigint; state: SearchState } | undefined;
+
+function useSearch({ name: topic, topicId }: GetTopicResponse, param: (name: string) => string) {
+  const [state, setState] = useState<SearchState>(() => {
+    const isSame = last?.topicId === topicId && names.every((name) => last?.state.criteria?.[name] === param(name));
+    return isSame ? { ...last?.state, running: false } : {};
+  });
+  useEffect(() => {
+    if (state.criteria) last = { topicId, state };
+  }, [topicId, state]);
   const controller = useRef<AbortController>(null);
   useEffect(() => () => controller.current?.abort(), []);
   async function run(criteria: Criteria, from?: Scan) {

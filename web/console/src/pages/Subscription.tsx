@@ -1,20 +1,19 @@
-import { DiagnosisCause, Mode, Permission, type MemberInfo, type SubscriptionPartition } from "@tapedeck/client/api";
+import { Mode, Permission, type MemberInfo, type SubscriptionPartition } from "@tapedeck/client/api";
 import { Lock, Rewind, UserRound } from "lucide-react";
 import { Link } from "wouter";
-import { describe, diagnose, findingOf, namesCause } from "../data/diagnosis";
 import { max } from "../data/messages";
 import { isUnavailable, useSubscription, type SubscriptionState } from "../data/queries";
 import { client, usePermission } from "../data/session";
 import { setWarnings, useWarnings } from "../data/warnings";
 import { count, duration, escapeControls, labels, none, plural, sum, time } from "../format";
 import { Chart } from "../ui/Chart";
-import { FindingNotice } from "../ui/Diagnosis";
+import { DiagnosisBadge, DiagnosisNotice, isOk } from "../ui/Diagnosis";
 import { Action, DeleteAction } from "../ui/dialog";
 import { Bar, Card, Facts, Name, Page, Stats } from "../ui/layout";
-import { Badge, current, Empty, Loaded, Notice } from "../ui/status";
+import { Badge, current, Empty, Loaded, Notice, PageStatus } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { Counts } from "./Counts";
-import { BacklogBadges } from "./DeadLetterBacklog";
+import { BacklogBadges, WaitingLetters } from "./DeadLetterBacklog";
 import { BreakerCard, DeliveryActions } from "./Delivery";
 import { EditSubscription } from "./EditSettings";
 import { MessageView } from "./Messages";
@@ -60,16 +59,13 @@ export function SubscriptionPage({ name }: { name: string }) {
     <Page
       title={name}
       parent={["Subscriptions", "/subscriptions"]}
-      badge={loaded && !query.error && <SubscriptionStatus state={loaded} />}
+      badge={<PageStatus query={query}>{(state) => <SubscriptionStatus state={state} />}</PageStatus>}
       actions={actions}
     >
       <Loaded query={query}>
         {(state) => (
           <>
-            {/* After a failed refresh, an old "keeping up" must not stay. */}
-            {(query.error ? diagnose(state) : describe(state)).map((finding) => (
-              <FindingNotice key={finding.label} finding={finding} />
-            ))}
+            <Status state={state} />
             <Warnings name={name} />
             <DiagnosedMessage state={state} />
             <Stats
@@ -96,6 +92,18 @@ export function SubscriptionPage({ name }: { name: string }) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function Status({ state: { diagnosis, deadLetterTopic, deadLetterBacklog } }: Props) {
+  const hasLetters = !!deadLetterBacklog?.waiting;
+  // The consumers also keep up if they dead-letter everything.
+  const showsDiagnosis = diagnosis && !(isOk(diagnosis) && hasLetters);
+  return (
+    <>
+      {showsDiagnosis && <DiagnosisNotice diagnosis={diagnosis} />}
+      {hasLetters && <WaitingLetters topic={deadLetterTopic} backlog={deadLetterBacklog} />}
+    </>
   );
 }
 
@@ -140,14 +148,7 @@ function DiagnosedMessage({ state }: Props) {
 
 function MemberStatus({ state, member }: Props & { member: MemberInfo }) {
   if (member.stalledFor) return <Badge tone="bad">Stalled for {duration(member.stalledFor)}</Badge>;
-  if (member.diagnosis) {
-    const { tone, label, text } = findingOf(member.diagnosis);
-    return (
-      <Badge tone={tone} title={text}>
-        {label}
-      </Badge>
-    );
-  }
+  if (member.diagnosis) return <DiagnosisBadge diagnosis={member.diagnosis} />;
   if (member.spare)
     return (
       <Badge tone="plain" title="The topic has fewer partitions than the subscription has members">
@@ -202,26 +203,16 @@ function Members({ state }: Props) {
   );
 }
 
-/** Narrows a subscription to one partition. The partition's own problem takes precedence over its members'. */
-function onlyPartition(state: SubscriptionState, p: SubscriptionPartition): SubscriptionState {
-  const members =
-    p.error || p.redeliveryIn || p.lag === 0n ? [] : state.members.filter(({ id }) => !p.owner || id === p.owner);
-  const pushStatus = p.error || p.lag === 0n ? undefined : state.pushStatus;
-  const diagnosis = isAbout(state, p) ? state.diagnosis : p.diagnosis;
-  return { ...state, partitions: [p], lag: p.lag, members, pushStatus, diagnosis };
-}
-
-function isAbout({ diagnosis }: SubscriptionState, p: SubscriptionPartition): boolean {
-  if (!namesCause(diagnosis) || p.lag === 0n) return false;
-  const isGeneral = [DiagnosisCause.PAUSED, DiagnosisCause.FAILING].includes(diagnosis.cause);
-  return isGeneral || diagnosis.partition === p.partition;
-}
-
-function PartitionStatus({ state, partition }: Props & { partition: SubscriptionPartition }) {
-  const narrowed = onlyPartition(state, partition);
-  // Another partition with a backlog may have the same problem, without being an alarm of its own yet.
-  const isInDoubt = state.diagnosis?.alarm && partition.lag > 0n && diagnose(narrowed).length === 0;
-  return isInDoubt ? <Badge tone="plain">Has a backlog</Badge> : <SubscriptionStatus state={narrowed} />;
+function PartitionStatus({ state, partition: p }: Props & { partition: SubscriptionPartition }) {
+  const diagnosis = state.diagnosis?.partition === p.partition ? state.diagnosis : p.diagnosis;
+  if (diagnosis && !isUnavailable(p)) return <DiagnosisBadge diagnosis={diagnosis} />;
+  if (p.error)
+    return (
+      <Badge tone={isUnavailable(p) ? "bad" : "warn"} title={p.error.message}>
+        {isUnavailable(p) ? "Unavailable" : "Blocked"}
+      </Badge>
+    );
+  return <Badge tone={isOk(state.diagnosis) ? "good" : "plain"}>{p.lag > 0n ? "Has a backlog" : "Up to date"}</Badge>;
 }
 
 function Partitions({ state }: Props) {

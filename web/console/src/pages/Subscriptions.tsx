@@ -3,13 +3,12 @@ import { Mode, Permission, type GetSubscriptionResponse, type Subscription } fro
 import { Plus } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
-import { describe, diagnose } from "../data/diagnosis";
 import { isUnavailable, listPollMs, useSubscription, useSubscriptions, useTopics } from "../data/queries";
-import { client } from "../data/session";
+import { client, refuseExisting } from "../data/session";
 import { parseDuration, parseField } from "../data/units";
 import { setWarnings } from "../data/warnings";
 import { count, duration, nameHint, none } from "../format";
-import { DiagnosisCell } from "../ui/Diagnosis";
+import { DiagnosisBadge, DiagnosisCell, isOk } from "../ui/Diagnosis";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
 import { Badge, EmptyList, Loaded, Unknown } from "../ui/status";
@@ -88,7 +87,7 @@ function SubscriptionRow({ subscription }: { subscription: Subscription }) {
         </Link>
       </th>
       <td>{data && !error ? <SubscriptionStatus state={data} /> : <Unknown error={error} />}</td>
-      <DiagnosisCell finding={data && !error ? describe(data)[0] : undefined} />
+      <DiagnosisCell diagnosis={error ? undefined : data?.diagnosis} />
       <td>{modeName(subscription)}</td>
       <td className="number">{data ? count(data.members.length) : none}</td>
       <td className="number">{data ? totalLag(data) : none}</td>
@@ -99,15 +98,11 @@ function SubscriptionRow({ subscription }: { subscription: Subscription }) {
 }
 
 export function SubscriptionStatus({ state }: { state: GetSubscriptionResponse }) {
-  const findings = diagnose(state);
-  const finding = findings.find(({ tone }) => tone === "bad") ?? findings[0];
-  if (finding)
-    return (
-      <Badge tone={finding.tone} title={finding.text}>
-        {finding.label}
-      </Badge>
-    );
-  return <Badge tone="good">{state.lag > 0n ? "Consuming" : "Up to date"}</Badge>;
+  const { diagnosis, deadLetterBacklog, lag } = state;
+  if (!diagnosis) return <Badge tone="plain">Unknown</Badge>;
+  if (!isOk(diagnosis)) return <DiagnosisBadge diagnosis={diagnosis} />;
+  if (deadLetterBacklog?.waiting) return <Badge tone="warn">Dead letters</Badge>;
+  return <Badge tone="good">{lag > 0n ? "Consuming" : "Up to date"}</Badge>;
 }
 
 export function CreateSubscriptionAction({ topic }: { topic?: string }) {
@@ -127,6 +122,7 @@ function CreateSubscription({ topic }: { topic?: string }) {
     const id = { topic: topic ?? field("topic"), name: field("name") };
     const stuckAfter = field("stuckAfter").trim();
     const backlogWait = field("maxBacklogWait").trim();
+    await refuseExisting(`Subscription ${fullName(id)}`, client.admin.getSubscription({ subscription: fullName(id) }));
     const { warnings } = await client.admin.createSubscription({
       ...id,
       mode: field("mode") === "ordered" ? Mode.ORDERED : Mode.SHARED,

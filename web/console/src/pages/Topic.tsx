@@ -7,7 +7,6 @@ import {
 } from "@tapedeck/client/api";
 import { Send } from "lucide-react";
 import { Link, Redirect } from "wouter";
-import { partitionError } from "../data/diagnosis";
 import { countRetained } from "../data/gaps";
 import { hasGaps, max } from "../data/messages";
 import { usePublishRate, useTopic } from "../data/queries";
@@ -17,7 +16,7 @@ import { Chart } from "../ui/Chart";
 import { Action, DeleteAction } from "../ui/dialog";
 import { Bar, Card, Facts, Name, Page, Segmented, Stats } from "../ui/layout";
 import { useParams } from "../ui/params";
-import { Badge, current, Loaded, Notice } from "../ui/status";
+import { Badge, current, Loaded, Notice, PageStatus } from "../ui/status";
 import { PagedTable } from "../ui/table";
 import { Compaction, cleanupFacts, CompactionProblem } from "./Compaction";
 import { EditTopic } from "./EditSettings";
@@ -54,7 +53,7 @@ export function TopicPage({ name, tab = "" }: { name: string; tab?: string }) {
     <Page
       title={name}
       parent={["Topics", "/topics"]}
-      badge={loaded && !query.error && <Health partitions={allParts(loaded)} />}
+      badge={<PageStatus query={query}>{(topic) => <Health partitions={allParts(topic)} />}</PageStatus>}
       actions={loaded && <Actions topic={loaded} />}
     >
       <Loaded query={query}>
@@ -102,6 +101,14 @@ function Actions({ topic }: Props) {
       </Action>
     </>
   );
+}
+
+/** Returns a partition's error as a sentence that names the partition once. */
+function partitionError({ partition, error }: PartitionInfo): string {
+  const message = error?.message ?? "";
+  return message.startsWith(`partition ${partition} `)
+    ? `P${message.slice(1)}.`
+    : `Partition ${partition}: ${message}.`;
 }
 
 export function Problems({ topic }: Props) {

@@ -5,7 +5,7 @@ import { Link, useLocation } from "wouter";
 import { countRetained } from "../data/gaps";
 import { hasGaps } from "../data/messages";
 import { listPollMs, recentRate, usePoll, useTopic, useTopics } from "../data/queries";
-import { client } from "../data/session";
+import { client, refuseExisting } from "../data/session";
 import { bytes, count, duration, nameHint, none, sum } from "../format";
 import { Action, Field, FormDialog } from "../ui/dialog";
 import { Card, Name, Page } from "../ui/layout";
@@ -142,6 +142,7 @@ function CreateTopic() {
         throw new Error(`${label} ${(cause as Error).message}.`, { cause });
       }
     });
+    await refuseExisting(`Topic ${name}`, client.admin.getTopic({ topic: name }));
     await client.admin.createTopic({
       name,
       partitions: Number(field("partitions")),

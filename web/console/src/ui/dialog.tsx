@@ -71,7 +71,10 @@ interface ActionProps {
 
 /** A button that opens a form. It is disabled if the user lacks the permission. */
 export function Action({ label, Icon, primary, needs, children }: ActionProps) {
-  const [open, setOpen] = useState(false);
+  const [openedAs, setOpenedAs] = useState<string>();
+  // A button such as Pause becomes its opposite when somebody else acts. Its dialog closes, and it keeps the focus.
+  const open = openedAs === label;
+  if (openedAs !== undefined && !open) setOpenedAs(undefined);
   const allowed = usePermission(...needs);
   return (
     <>
@@ -79,11 +82,11 @@ export function Action({ label, Icon, primary, needs, children }: ActionProps) {
         className={primary ? "primary" : undefined}
         disabled={!allowed}
         title={allowed ? undefined : `Requires the ${Permission[needs[0]].toLowerCase()} permission`}
-        onClick={() => setOpen(true)}
+        onClick={() => setOpenedAs(label)}
       >
         <Icon /> {label}
       </button>
-      {open && <CloseAction value={() => setOpen(false)}>{children}</CloseAction>}
+      {open && <CloseAction value={() => setOpenedAs(undefined)}>{children}</CloseAction>}
     </>
   );
 }
@@ -100,9 +103,12 @@ interface FormDialogProps {
 
 export function FormDialog({ title, submit, danger, disabled, onSubmit, children }: FormDialogProps) {
   const close = use(CloseAction);
+  // isPending changes only at a later render, and the second click of a double click can come before that.
+  const isSubmitted = useRef(false);
   const { mutate, isPending, error } = useMutation({
     mutationFn: (form: FormData) => onSubmit((name) => (form.get(name) as string | null) ?? ""),
     onSuccess: toast,
+    onError: () => (isSubmitted.current = false),
     onSettled: refresh,
   });
   return (
@@ -112,20 +118,20 @@ export function FormDialog({ title, submit, danger, disabled, onSubmit, children
         spellCheck={false}
         onSubmit={(event) => {
           event.preventDefault();
+          if (isSubmitted.current) return;
+          isSubmitted.current = true;
           mutate(new FormData(event.currentTarget), { onSuccess: close });
         }}
       >
-        <div className="body">
-          {children}
-          {error && (
-            <Notice tone="bad">
-              {error.message}
-              {error instanceof TapedeckError && error.outcomeUnknown && (
-                <p>The request may have taken effect. Check before you repeat it.</p>
-              )}
-            </Notice>
-          )}
-        </div>
+        <div className="body">{children}</div>
+        {error && (
+          <Notice tone="bad">
+            {error.message}
+            {error instanceof TapedeckError && error.outcomeUnknown && (
+              <p>The request may have taken effect. Check before you repeat it.</p>
+            )}
+          </Notice>
+        )}
         <footer>
           <button type="button" onClick={close}>
             {isPending ? "Close" : "Cancel"}

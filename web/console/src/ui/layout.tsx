@@ -40,7 +40,7 @@ export function Page(props: {
             {props.parent[0]}
           </Link>
         )}
-        <h1>
+        <h1 tabIndex={-1}>
           <Name>{props.title}</Name>
         </h1>
         {props.badge}

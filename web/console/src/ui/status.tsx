@@ -1,12 +1,29 @@
 import { Code, TapedeckError } from "@tapedeck/client";
 import { Permission } from "@tapedeck/client/api";
 import { CircleCheck, Inbox, Info, Lock, SearchX, TriangleAlert, type LucideIcon } from "lucide-react";
-import { useEffect, useState, type ComponentProps, type ReactNode } from "react";
+import { createContext, use, useEffect, useState, type ComponentProps, type ReactNode } from "react";
 import { hasCode, usePermission } from "../data/session";
+import { time } from "../format";
 
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
+const StaleSince = createContext<Date | undefined>(undefined);
+
+/** Returns when the data around a component was last known to be true, or undefined if it is current. */
+export const useStaleSince = () => use(StaleSince);
+
+function UnknownSince({ since }: { since: Date }) {
+  return (
+    <span className="badge plain" title={`Since ${time(since)}`}>
+      Unknown
+    </span>
+  );
+}
+
+/** Good news becomes "Unknown" when its data is stale. */
 export function Badge({ tone, title, children }: { tone: Tone; title?: string; children: ReactNode }) {
+  const staleSince = useStaleSince();
+  if (tone === "good" && staleSince) return <UnknownSince since={staleSince} />;
   return (
     <span className={`badge ${tone}`} title={title}>
       {children}
@@ -14,7 +31,10 @@ export function Badge({ tone, title, children }: { tone: Tone; title?: string; c
   );
 }
 
+/** Good news disappears when its data is stale. */
 export function Notice({ tone, title, children }: { tone: Tone; title?: string; children: ReactNode }) {
+  const staleSince = useStaleSince();
+  if (tone === "good" && staleSince) return null;
   return (
     <div className={`notice ${tone}`} role={tone === "bad" ? "alert" : "note"}>
       {tone === "good" ? <CircleCheck /> : tone === "info" ? <Info /> : <TriangleAlert />}
@@ -51,6 +71,14 @@ interface Query<T> {
   data: T | undefined;
   error: Error | null;
   refetch: () => unknown;
+  /** In milliseconds since 1970. */
+  dataUpdatedAt: number;
+  /** A poll should have replaced the data by now. */
+  isOverdue?: boolean;
+}
+
+function staleSinceOf({ error, isOverdue, dataUpdatedAt }: Query<unknown>): Date | undefined {
+  return error || isOverdue ? new Date(dataUpdatedAt) : undefined;
 }
 
 /** Returns the data of a query, unless its subject was deleted or is no longer accessible. */
@@ -58,10 +86,19 @@ export function current<T>({ data, error }: Query<T>): T | undefined {
   return hasCode(error, Code.NotFound, Code.PermissionDenied) ? undefined : data;
 }
 
+/** The status beside a page's title. */
+export function PageStatus<T>({ query, children }: { query: Query<T>; children: (data: T) => ReactNode }) {
+  const data = current(query);
+  if (data === undefined) return null;
+  const staleSince = staleSinceOf(query);
+  return staleSince ? <UnknownSince since={staleSince} /> : children(data);
+}
+
 /** Shows a query's loading and error states. After a failed refresh, it keeps the old data under a warning. */
 export function Loaded<T>({ query, children }: { query: Query<T>; children: (data: T) => ReactNode }) {
   // A query without data clears its error at each poll, which would make the page flicker.
   const [lastError, setLastError] = useState<Error | null>(null);
+  const outerStaleSince = useStaleSince();
   const data = current(query);
   const error = query.error ?? (data === undefined ? lastError : null);
   if (error !== lastError) setLastError(error);
@@ -76,17 +113,19 @@ export function Loaded<T>({ query, children }: { query: Query<T>; children: (dat
     );
   }
   if (data !== undefined) {
+    const staleSince = staleSinceOf(query);
     return (
-      <>
-        {error && (
+      <StaleSince value={staleSince ?? outerStaleSince}>
+        {staleSince && (
           <div className="stale">
             <Notice tone="bad" title="This data is out of date">
-              The last refresh failed: {error.message}
+              The state is unknown since {time(staleSince)}.{" "}
+              {error ? `The last refresh failed: ${error.message}` : "The next refresh has not finished."}
             </Notice>
           </div>
         )}
         {children(data)}
-      </>
+      </StaleSince>
     );
   }
   if (!error) return <div className="loading" role="progressbar" aria-label="Loading" />;

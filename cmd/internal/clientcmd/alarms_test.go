@@ -21,7 +21,8 @@ func TestStatusSaysNoAlarmsOnlyIfItKnows(t *testing.T) {
 	} {
 		var out strings.Builder
 		showAlarms(newPrinter(&cli.Stdio{Out: &out}, false), &tapedeckv1.GetClusterResponse{Self: "n1", AlarmReport: report})
-		if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "no alarms") != (want == "no alarms\n") {
+		got := out.String()
+		if !strings.Contains(got, want) || strings.Contains(got, "no alarms") != (want == "no alarms\n") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -177,11 +177,20 @@ test("a lost node makes the answer partial, and a stopped cluster makes it unkno
   await client.admin.createTopic({ name: "single", partitions: 3, replicas: 1 });
   await client.admin.createSubscription({ topic: "single", name: "s" });
   await client.admin.createTopic({ name: "ticks" });
+  await client.admin.createSubscription({
+    topic: "ticks",
+    name: "s",
+    maxDeliveryAttempts: 1,
+    deadLetterTopic: "single",
+  });
   const tail = await context.newPage();
   await open(tail, "/topics/ticks/messages?from=live");
   await expect(tail.getByText("Live", { exact: true })).toBeVisible();
 
   await cluster.kill("n3");
+  await open(page, "/subscriptions/ticks/s");
+  await expect(page.getByText("Waiting dead letters are unknown")).toBeVisible();
+  expect(await countGreen(page)).toBe(0);
   await open(page, "/cluster");
   await expect(page.getByRole("note")).toContainText("1 subscription could not be checked");
   await expect(status(page)).toContainText("At least");

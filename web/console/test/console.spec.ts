@@ -303,6 +303,8 @@ test("a subscription shows why it is stalled", async ({ page }) => {
     await expect(alarms(page).first()).toContainText("payments/ledger");
     await open(page, "/subscriptions/payments/ledger");
     await client.admin.updateSubscription({ subscription: "payments/ledger", stuckAfter: {} });
+    // A handler that has run for long in the other partition would be the diagnosis.
+    for (const other of held) if (other.partition !== held[0].partition) other.ack();
     held[0].nack({ delayMs: 600_000 });
     await expect(page.getByRole("note")).toContainText("is delivered again in 9m");
     await screenshot(page, "subscription", true);
@@ -671,6 +673,7 @@ test("a replay to a snapshot of deleted messages warns", async ({ page }) => {
 });
 
 test("lists sort by size, rate and lag, and every page fits a phone", async ({ page }) => {
+  test.slow(); // it opens 25 pages
   const [few, large, many] = ["rank.a_few_messages", "rank.b_one_large_message.from_the_warehouse", "rank.c_many"];
   for (const topic of [few, large, many]) {
     await client.admin.createTopic({ name: topic });

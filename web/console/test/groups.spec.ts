@@ -90,7 +90,7 @@ test("consumer groups: sort, inspect, delete, and see an unavailable partition",
   await button(page, "Time").click();
   await expect(stat(page, "Read again")).toHaveText("6");
   await button(page, "Reset").click();
-  await expect(page.getByRole("note")).toContainText("30 messages");
+  await expect(stat(page, "Lag")).toHaveText("30");
 
   const attributes = {
     a: "1",

@@ -103,6 +103,13 @@ function Status({ state: { diagnosis, deadLetterTopic, deadLetterBacklog } }: Pr
     <>
       {showsDiagnosis && <DiagnosisNotice diagnosis={diagnosis} />}
       {hasLetters && <WaitingLetters topic={deadLetterTopic} backlog={deadLetterBacklog} />}
+      {deadLetterTopic && !deadLetterBacklog && (
+        <div className="partial">
+          <Notice tone="info" title="Waiting dead letters are unknown">
+            <Name>{deadLetterTopic}</Name> does not exist or did not respond, or you may not see it.
+          </Notice>
+        </div>
+      )}
     </>
   );
 }

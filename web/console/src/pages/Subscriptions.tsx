@@ -98,11 +98,12 @@ function SubscriptionRow({ subscription }: { subscription: Subscription }) {
 }
 
 export function SubscriptionStatus({ state }: { state: GetSubscriptionResponse }) {
-  const { diagnosis, deadLetterBacklog, lag } = state;
+  const { diagnosis, deadLetterTopic, deadLetterBacklog, lag } = state;
   if (!diagnosis) return <Badge tone="plain">Unknown</Badge>;
   if (!isOk(diagnosis)) return <DiagnosisBadge diagnosis={diagnosis} />;
   if (deadLetterBacklog?.waiting) return <Badge tone="warn">Dead letters</Badge>;
-  return <Badge tone="good">{lag > 0n ? "Consuming" : "Up to date"}</Badge>;
+  const areLettersKnown = !deadLetterTopic || deadLetterBacklog;
+  return <Badge tone={areLettersKnown ? "good" : "plain"}>{lag > 0n ? "Consuming" : "Up to date"}</Badge>;
 }
 
 export function CreateSubscriptionAction({ topic }: { topic?: string }) {

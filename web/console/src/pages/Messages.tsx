@@ -317,6 +317,7 @@ export function MessageView({
             partition: Number(partition),
             offset: BigInt(offset),
             maxMessages: 1,
+            privateCopies: true, // a link can name one
             signal,
           })
         ).messages[0];

@@ -347,15 +347,12 @@ type (
 		Lag           uint64
 		OldestTime    model.Wall // append time at the cursor; 0: nothing unacked
 		Err           *model.Error
-		Bytes         uint64 // of all retained messages
-		Gaps          *Gaps  // nil if there are none; a slice would keep programs from comparing this type
-		// Published is the number of messages per Description.Health.Window, over the last PublishWindow. It is
-		// measured only if the oldest unacknowledged message is older than the former.
-		Published      uint64
-		PublishedKnown bool
-		Unreadable     ReadProblem // if it is set, Obstacle is a fault and Waits has the error
-		// RecentPublishes is the count from which Published is scaled. TrendPublishes covers the window of
-		// Progress.Trend. Each is zero unless it was measured.
+		Bytes         uint64      // of all retained messages
+		Gaps          *Gaps       // nil if there are none; a slice would keep programs from comparing this type
+		Unreadable    ReadProblem // if it is set, Obstacle is a fault and Waits has the error
+		UntriedTime   model.Wall  // append time at Ready.Untried; 0: there is no such message
+		// RecentPublishes covers the last PublishWindow, and TrendPublishes the window of Progress.Trend. They are
+		// measured only if a message has waited for Description.Health.Window.
 		RecentPublishes, TrendPublishes Advance
 	}
 	// ListSubscriptions lists definitions, of one topic or all.

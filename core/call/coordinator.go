@@ -243,6 +243,7 @@ type CursorState struct {
 
 	Deleted  Deleted           // it needs cluster version 7
 	Progress PartitionProgress // it needs cluster version 7
+	Ready    Ready             // it needs cluster version 8
 }
 
 // Description answers Describe.

@@ -41,7 +41,7 @@ type CommitProgress struct {
 	// of its partitions, and ends with its last one. Window is 0 until the leader has measured long enough.
 	Window   time.Duration
 	Advanced uint64
-	Long     Advance // it ends with Window
+	Long     Advance // it ends with Window, and covers about LongWindow at most
 }
 
 // OffsetProgress is the CommitProgress of one of GroupDescription.Offsets or of another
@@ -58,9 +58,8 @@ type GroupBacklog struct {
 	// Start is set with OldestTime if there is no committed offset. It is the first message that the group is expected
 	// to commit.
 	Start model.Offset
-	// Published is the number of messages per CommitProgress.Window, over the PublishWindow before its end.
-	Published      uint64
-	PublishedKnown bool
+	// RecentPublishes and TrendPublishes are as in SubscriptionPartition, but end with CommitProgress.Window.
+	RecentPublishes, TrendPublishes Advance
 	// Unreadable is looked up only if the offset has not changed for some time.
 	Unreadable ReadProblem
 }

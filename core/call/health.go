@@ -76,7 +76,7 @@ type BreakerStatus struct {
 
 // FailureRun describes the failures since the last success. Without any, only LastAgo can be set.
 type FailureRun struct {
-	Messages uint32        // different ones; the count stops at a small limit
+	Messages uint32        // different ones; the count stops at MinMessages
 	For      time.Duration // since the first failure
 	LastAgo  time.Duration
 	// Unavailable means that the consumer itself has put the blame on its dependency, as push does for its endpoint.
@@ -140,9 +140,8 @@ type PartitionHealth struct {
 	Returned   uint64        // deliveries that ended without an ack during Health.Window
 	IdleFor    time.Duration // since the last delivery or completion, as far as this leader knows
 	// Deferred is set if the last nack of the message at the cursor has asked for a delay and reported no error.
-	Deferred bool
-	// Unblocked is set for a few seconds after a long time without a completion. The rates do not show the change yet.
-	Unblocked bool
+	Deferred  bool
+	Unblocked bool // only 0.7.0 sets it, and nothing reads it
 	Failed    FailedMessage
 	Running   RunningMessage
 }
@@ -231,6 +230,8 @@ func descriptionFields() tagged.Fields[any] {
 			codePartitionProgress),
 		tagged.Each(8, "a member's circuit breaker", compat.V8, members,
 			func(m *MemberState) *bool { return &m.Health.IsBreakerOpen }, (*wire.Codec).Bool),
+		tagged.Each(9, "telling waiting messages from retries", compat.V8, cursors,
+			func(s *CursorState) *Ready { return &s.Ready }, codeReady),
 		unhandledField(), deletedField())
 }
 

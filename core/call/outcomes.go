@@ -3,6 +3,7 @@ package call
 import (
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
@@ -11,10 +12,7 @@ import (
 const judgingOutcomes = "measuring the outcomes of deliveries"
 
 // OutcomeWindow is the time that Outcomes cover.
-const OutcomeWindow = 2 * time.Minute
-
-// Repeated is the number of failures from which they are no coincidence: of one message, or of different ones in a row.
-const Repeated = 3
+const OutcomeWindow = LongWindow
 
 // OutcomeCounts says how deliveries have ended.
 type OutcomeCounts struct {
@@ -28,7 +26,7 @@ type OutcomeCounts struct {
 // Latest, so a short burst is never in both.
 type Outcomes struct {
 	All     OutcomeCounts
-	Earlier OutcomeCounts // more than a minute ago
+	Earlier OutcomeCounts // the same as Latest, but ending AlarmAfter ago
 	Latest  OutcomeCounts // in the last 30 to 40 seconds
 }
 
@@ -62,21 +60,34 @@ type PartitionProgress struct {
 	// FailsAlone says that PartitionHealth.Failed keeps failing on a consumer on which other messages succeed,
 	// and that no other message keeps failing.
 	FailsAlone bool
-	Long       Advance // up to now
-	Trend      Advance // the same, for MinTrendWindow to MaxTrendWindow
+	Long       Advance // only 0.7.0 sets it, and nothing reads it
+	Trend      Advance // up to now, for at most LongWindow
 	// JobTime is the part of the oldest message's age that is probably due to a job, and not to a wait for a handler.
 	JobTime time.Duration
 }
 
-// A trend shows a deficit of less than a message a minute. It is measured for a backlog of the age TrendAfter.
-const (
-	MinTrendWindow = 5 * time.Minute
-	MaxTrendWindow = 10 * time.Minute
-	TrendAfter     = time.Minute
-)
+// Ready tells a partition's messages that could be handled now from those in a backoff.
+type Ready struct {
+	Known bool // the cluster version has these facts
+	// Untried is the first unacknowledged offset that has never come back, and that may match the filter.
+	Untried model.Offset
+	// IsUnmatched says that there is no consumer, and that the search for a match of the filter has found none.
+	IsUnmatched bool
+	Retrying    uint64        // unacknowledged messages that have come back
+	DueFor      time.Duration // the longest time that one of them has waited after its backoff
+}
 
-// LongWindow is the least time that an Advance covers. It shows a small deficit that the usual window hides.
-const LongWindow = 90 * time.Second
+// Waited returns how long the oldest message that could be handled now has been there.
+func (p *SubscriptionPartition) Waited(now model.Wall) time.Duration {
+	since := p.OldestTime
+	if p.Ready.Known {
+		since = p.UntriedTime
+	}
+	if since == 0 {
+		return p.Ready.DueFor
+	}
+	return max(p.Ready.DueFor, time.Duration(now-since))
+}
 
 // Advance counts the offsets that were handled during a window. It is zero until the leader has measured long enough.
 type Advance struct {
@@ -87,8 +98,7 @@ type Advance struct {
 // PublishWindow returns the time over which the rate of publishes is measured, for a backlog of some age. It grows with
 // that, so it covers producers that publish in batches, but never the burst that has started the backlog.
 func PublishWindow(shortest, age time.Duration) time.Duration {
-	const longest = 10 * time.Minute
-	return max(shortest, min(age/2, longest))
+	return max(shortest, min(age/2, LongWindow))
 }
 
 func codeOutcomes(c *wire.Codec, v *Outcomes) {
@@ -125,4 +135,12 @@ func codePartitionProgress(c *wire.Codec, v *PartitionProgress) {
 func codeAdvance(c *wire.Codec, v *Advance) {
 	c.Duration(&v.Window)
 	wire.Uint(c, &v.Count)
+}
+
+func codeReady(c *wire.Codec, v *Ready) {
+	c.Bool(&v.Known)
+	wire.Uint(c, &v.Untried)
+	c.Bool(&v.IsUnmatched)
+	wire.Uint(c, &v.Retrying)
+	c.Duration(&v.DueFor)
 }

@@ -15,7 +15,8 @@ func slowGroup() *call.GroupDescription {
 	p := &d.Partitions[0]
 	p.Offset = 60
 	p.Progress = call.CommitProgress{Window: 30 * time.Second, Advanced: 30}
-	p.Backlog = call.GroupBacklog{OldestTime: now - model.Wall(4*time.Minute), Published: 60, PublishedKnown: true}
+	p.Backlog = call.GroupBacklog{OldestTime: now - model.Wall(4*time.Minute),
+		RecentPublishes: call.Advance{Window: 30 * time.Second, Count: 60}}
 	return d
 }
 

@@ -40,24 +40,6 @@ var causeNames = [...]string{"unknown", "ok", "no_consumer", "retrying", "stuck"
 // String returns the cause's name in metrics.
 func (c Cause) String() string { return causeNames[c] }
 
-// The times that the manual states.
-const (
-	// noticeAfter is how long a handler must run before that is mentioned, and how long everything must fail
-	// before that is an alarm.
-	noticeAfter = 10 * time.Second
-	// alarmAfter is how long a message must fail, or wait for a consumer, before that is an alarm.
-	// A shorter stuck_after replaces both.
-	alarmAfter = time.Minute
-	// maxExcuse is how long anything excuses a message that does not advance: a pause without an end, delays that
-	// its consumer keeps asking for, or other work that comes first.
-	maxExcuse = time.Hour
-	// DiscardAlarm is how long a dropped message is an alarm.
-	DiscardAlarm = 10 * time.Minute
-)
-
-// minMessages is how many messages it takes for a share or a growth to be more than chance.
-const minMessages = 10
-
 // Diagnosis is the main finding. The fields after Advice are set if they apply.
 type Diagnosis struct {
 	Cause   Cause
@@ -160,25 +142,25 @@ type subject struct {
 	ref             string
 	pushBlockedBy   string
 	backlog, leased uint64
+	retries         uint64 // messages that have come back
 
 	members  map[model.MemberID]*call.MemberState
 	reported map[model.Partition]handlerCall
 	// nothingAdvancedFor is the time since the last progress in any partition.
 	nothingAdvancedFor time.Duration
 
-	stuckAfter, alarmAfter, noticeAfter time.Duration
+	limits
 }
 
 func newSubject(r *call.GetSubscriptionResult) *subject {
 	s := &subject{GetSubscriptionResult: r, health: &r.Description.Health, settings: &r.Subscription.Settings,
 		ref: r.Subscription.Ref(), nothingAdvancedFor: math.MaxInt64}
-	s.stuckAfter = cmp.Or(s.settings.StuckAfter, model.DefaultStuckAfter)
-	s.alarmAfter = min(alarmAfter, s.stuckAfter)
-	s.noticeAfter = min(noticeAfter, s.stuckAfter)
+	s.limits = limits{stuckAfter: cmp.Or(s.settings.StuckAfter, call.StuckAfter), maxWait: s.settings.MaxBacklogWait}
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		s.backlog += backlogOf(p)
 		s.leased += p.Leased
+		s.retries += p.Ready.Retrying
 		s.nothingAdvancedFor = min(s.nothingAdvancedFor, sinceProgress(p))
 	}
 	s.findCalls()
@@ -188,6 +170,9 @@ func newSubject(r *call.GetSubscriptionResult) *subject {
 // backlogOf counts a partition's unacknowledged messages. The lag also includes those acked beyond the cursor.
 func backlogOf(p *call.SubscriptionPartition) uint64 {
 	count, _ := p.Backlog()
+	if p.Ready.IsUnmatched {
+		return min(count, p.Ready.Retrying)
+	}
 	return count
 }
 
@@ -197,6 +182,15 @@ func (s *subject) age(p *call.SubscriptionPartition) time.Duration {
 		return 0
 	}
 	return max(0, time.Duration(s.health.Now-p.OldestTime))
+}
+
+// waited is like age, but leaves out the messages in a backoff.
+func (s *subject) waited(p *call.SubscriptionPartition) time.Duration {
+	cameBack := p.Health.Failed.Present || p.Health.Deferred
+	if !p.Ready.Known && cameBack && !s.keepsOrder() { // before cluster version 8
+		return min(s.age(p), p.Health.IdleFor)
+	}
+	return p.Waited(s.health.Now)
 }
 
 // worst returns the partition with the longest positive duration, and how many have one of at least atLeast.
@@ -220,13 +214,15 @@ func (s *subject) worst(atLeast time.Duration, of func(*call.SubscriptionPartiti
 	return worst, count
 }
 
-func (s *subject) isShared() bool { return s.settings.Mode == model.ModeShared }
-func (s *subject) isPush() bool   { return s.settings.Push.URL != "" }
+func (s *subject) isShared() bool             { return s.settings.Mode == model.ModeShared }
+func (s *subject) keepsOrder() bool           { return !s.isShared() || s.settings.KeyOrdered }
+func (s *subject) noticeAfter() time.Duration { return min(call.NoticeAfter, s.stuckAfter) }
+func (s *subject) isPush() bool               { return s.settings.Push.URL != "" }
 
 // isUnattended reports whether there is no consumer. A Pub/Sub client can hold leases without being a member.
 func (s *subject) isUnattended() bool { return len(s.Description.Members) == 0 && s.leased == 0 }
 
 // isAbandoned reports whether the consumers have been gone for so long that their earlier failures explain nothing.
 func (s *subject) isAbandoned() bool {
-	return s.isUnattended() && s.health.UnattendedFor >= s.alarmAfter && !s.isBackingOff()
+	return s.isUnattended() && s.health.UnattendedFor >= s.alarmAfter() && !s.isBackingOff()
 }

@@ -29,14 +29,19 @@ func newSample() *sample {
 	return s
 }
 
-func (s *sample) waited(d time.Duration) { s.p.OldestTime = now - model.Wall(d) }
+func (s *sample) waited(d time.Duration) {
+	s.p.Ready.Known = true
+	s.p.OldestTime = now - model.Wall(d)
+	s.p.UntriedTime = s.p.OldestTime
+}
 
 func (s *sample) flows(acked, published uint64) {
 	s.waited(2 * time.Minute)
-	s.p.Health.Completed, s.p.Published, s.p.PublishedKnown = acked, published, true
+	s.p.Health.Completed, s.p.RecentPublishes = acked, call.Advance{Window: 30 * time.Second, Count: published}
 }
 
 func (s *sample) fails(attempts uint32, d time.Duration, text string) {
+	s.waited(d)
 	s.p.Health.Failed = call.FailedMessage{Present: true, Offset: 2, Attempts: attempts, For: d, Member: "worker-7",
 		Cause: "nacked", Error: text}
 }
@@ -133,7 +138,10 @@ func TestCauses(t *testing.T) {
 		"open breaker after a skip": {func(s *sample) {
 			s.Subscription.Settings.MaxAttempts = 5
 			s.Description.Health.Failing, s.Description.Health.Breaker.State = outage, call.BreakerOpen
-		}, Failing, true, "Delivery resumes by itself."},
+		}, Failing, true, "delivery resumes with the first success"},
+		"open breaker, long after the last message": {func(s *sample) {
+			s.p.Lag, s.Description.Health.Breaker = 0, call.BreakerStatus{State: call.BreakerOpen, OpenFor: time.Hour}
+		}, OK, false, "the next success closes"},
 		"push after a Retry-After": {func(s *sample) {
 			s.flows(0, 90)
 			s.Subscription.Settings.Push.URL, s.Description.Health.Failing.LastAgo = "https://example.com", 50*time.Second
@@ -152,7 +160,7 @@ func TestCauses(t *testing.T) {
 		}, TooSlow, true, "too slow"},
 		"all shared messages are delayed": {func(s *sample) {
 			s.flows(0, 90)
-			s.Subscription.Settings.Mode, s.p.Health.Deferred, s.p.Health.Waiting = model.ModeShared, true, 100
+			s.Subscription.Settings.Mode, s.p.Health.Deferred, s.p.UntriedTime = model.ModeShared, true, 0
 			s.p.Obstacle = call.Obstacle{Kind: call.ObstacleDelay, Delay: time.Hour}
 		}, Delayed, false, "as its consumer has asked"},
 		"probes that hang": {func(s *sample) {

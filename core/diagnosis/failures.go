@@ -8,33 +8,35 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 )
 
-// This file judges what share of the deliveries fails or ends as a dead letter.
-
-// The shares that are an alarm, in percent.
-const (
-	maxFailedPercent  = 50 // of deliveries
-	maxGivenUpPercent = 5  // of finished messages
-)
+// This file decides whether the breaker is open or a large share of the work fails, and explains that.
 
 func percent(part, rest uint64) uint64 { return 100 * part / max(1, part+rest) }
 
 func mostlyFails(c call.OutcomeCounts) bool {
-	return percent(c.Failed, c.Succeeded) >= maxFailedPercent
+	return percent(c.Failed, c.Succeeded) >= call.MaxFailedPercent
 }
 
 func givesUpMany(c call.OutcomeCounts) bool {
-	return percent(c.GivenUp, c.Succeeded) >= maxGivenUpPercent
+	return percent(c.GivenUp, c.Succeeded) >= call.MaxGivenUpPercent
 }
 
-// isBad reports whether a share has been too high for a minute, and still is.
+// lately returns the outcomes of the two windows that isBad compares.
+func lately(o *call.Outcomes) call.OutcomeCounts {
+	return call.OutcomeCounts{Succeeded: o.Earlier.Succeeded + o.Latest.Succeeded,
+		Failed: o.Earlier.Failed + o.Latest.Failed, GivenUp: o.Earlier.GivenUp + o.Latest.GivenUp}
+}
+
+// isBad reports whether a share was too high a minute ago, and still is. A slow queue needs longer to show that this is
+// more than chance.
 func isBad(o *call.Outcomes) bool {
-	fails := o.All.Failed >= minMessages && mostlyFails(o.Earlier) && mostlyFails(o.Latest)
-	givesUp := o.All.GivenUp >= minMessages && givesUpMany(o.Earlier) && givesUpMany(o.Latest)
-	return fails || givesUp
+	fails := lately(o).Failed >= call.MinMessages || (o.All.Failed >= call.MinMessages && mostlyFails(o.All))
+	givesUp := lately(o).GivenUp >= call.MinMessages || (o.All.GivenUp >= call.MinMessages && givesUpMany(o.All))
+	return (fails && mostlyFails(o.Earlier) && mostlyFails(o.Latest)) ||
+		(givesUp && givesUpMany(o.Earlier) && givesUpMany(o.Latest))
 }
 
 func (s *subject) failing() *Diagnosis {
-	if s.isAbandoned() {
+	if s.isAbandoned() && s.backlog > 0 {
 		return nil
 	}
 	if s.nothingSucceeds() {
@@ -58,7 +60,7 @@ func (s *subject) failing() *Diagnosis {
 		return nil
 	}
 	d := &Diagnosis{Cause: Failing, LastError: s.lastError()}
-	d.Summary = withError("Some messages succeed, but "+s.describeOutcomes(s.Description.Outcomes.All), d.LastError)
+	d.Summary = withError("Some messages succeed, but "+s.describeOutcomes(&s.Description.Outcomes), d.LastError)
 	d.Advice = "Find out what the failing messages have in common, and check what the consumers depend on." +
 		s.attemptsAdvice()
 	return d
@@ -71,24 +73,25 @@ func (s *subject) memberFailing(m *call.MemberState) *Diagnosis {
 	case m.Health.IsBreakerOpen: // it gets too few messages for a share
 		d.Summary = fmt.Sprintf("No message succeeds on member %s, so its circuit breaker is open", m.ID)
 	case isBad(outcomes) && mostlyFails(outcomes.Latest):
-		d.Summary = fmt.Sprintf("On member %s, %s", m.ID, s.describeOutcomes(outcomes.All))
+		d.Summary = fmt.Sprintf("On member %s, %s", m.ID, s.describeOutcomes(outcomes))
 	default:
 		return nil
 	}
 	d.Summary = withError(d.Summary, d.LastError)
 	d.Advice = "Compare that consumer with the others, and stop it if it is broken."
-	if !s.isShared() || s.settings.KeyOrdered {
+	if s.keepsOrder() {
 		d.Advice += " If the failures then move to another member, its messages are at fault."
 	}
 	return d
 }
 
-func (s *subject) describeOutcomes(c call.OutcomeCounts) string {
+func (s *subject) describeOutcomes(o *call.Outcomes) string {
+	c := lately(o)
 	share := fmt.Sprintf("at least %d%% of the", percent(c.Failed, c.Succeeded))
 	if c.Succeeded == 0 {
 		share = "all"
 	}
-	text := share + " deliveries have failed in the last " + formatDuration(call.OutcomeWindow)
+	text := share + " recent deliveries have failed"
 	if c.GivenUp == 0 {
 		return text
 	}
@@ -120,30 +123,30 @@ func withError(summary, lastError string) string {
 // nothingSucceeds reports a share of 100%. It needs less time, and no new messages, which order can hold back.
 func (s *subject) nothingSucceeds() bool {
 	run := &s.health.Failing
-	isRecent := run.Messages > 0 && run.LastAgo < call.OutcomeWindow
+	isRecent := run.Messages > 0 && run.LastAgo < call.AlarmAfter
 	if _, hung := s.worst(s.stuckAfter, s.heldFor); hung > 0 && !isRecent {
 		return false // the handlers no longer fail, because they do not end
+	}
+	givesUpAll := run.Messages >= call.MinMessages && s.Description.Outcomes.All.GivenUp >= call.MinMessages
+	if s.hasOpenBreaker() || givesUpAll {
+		return true
+	}
+	// A single burst of failures can be followed by long jobs that succeed.
+	isLasting := run.For >= s.noticeAfter() && run.For-run.LastAgo >= s.noticeAfter()/2
+	if run.Unavailable {
+		return isLasting && s.backlog > 0
 	}
 	hasFailed := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
 		return p.Lag > 0 && p.Health.Failed.Present
 	})
-	if s.hasOpenBreaker() {
-		return true
-	}
-	// A single burst of failures can be followed by long jobs that succeed.
-	isLasting := run.For >= s.noticeAfter && run.For-run.LastAgo >= s.noticeAfter/2
-	if run.Unavailable {
-		return isLasting && s.backlog > 0
-	}
-	return isLasting && run.Messages >= call.Repeated && (isRecent || hasFailed)
+	return isLasting && run.Messages >= call.Repeated && (run.LastAgo < call.LongWindow || hasFailed)
 }
 
-// hasOpenBreaker reports whether the circuit breaker is open, and a failed message is left.
+// hasOpenBreaker reports whether the circuit breaker is open. Without any message, nothing could close it, so that
+// counts only for a while.
 func (s *subject) hasOpenBreaker() bool {
-	cameBack := func(p call.SubscriptionPartition) bool {
-		return p.Lag > 0 && (p.Health.Failed.Present || p.Health.Deferred)
-	}
-	return s.health.Breaker.State == call.BreakerOpen && slices.ContainsFunc(s.Partitions, cameBack)
+	breaker := &s.health.Breaker
+	return breaker.State == call.BreakerOpen && (s.backlog > 0 || breaker.OpenFor < call.LongWindow)
 }
 
 func (s *subject) outage() *Diagnosis {
@@ -158,6 +161,9 @@ func (s *subject) outage() *Diagnosis {
 	switch {
 	case s.hasOpenBreaker():
 		s.describeOpenBreaker(d)
+	case s.backlog == 0 && s.Description.Outcomes.All.GivenUp > 0:
+		d.Summary = fmt.Sprintf("Messages were given up one after another, the last one %s ago, and none has succeeded since",
+			formatDuration(run.LastAgo))
 	case run.Unavailable || breaker.State != call.BreakerOff:
 		d.Advice += " Delivery resumes by itself."
 	default:
@@ -202,20 +208,6 @@ func (s *subject) describeOpenBreaker(d *Diagnosis) {
 	}
 }
 
-// discarding ends as soon as the subscription keeps its messages.
-func (s *subject) discarding() *Diagnosis {
-	dropped := &s.health.Discards
-	if !s.settings.DropsRejected() || dropped.Count == 0 || dropped.LastAgo >= DiscardAlarm {
-		return nil
-	}
-	return &Diagnosis{Cause: Discarding, Message: &dropped.Last, Duration: dropped.LastAgo,
-		Summary: fmt.Sprintf("Offset %d of partition %d was dropped %s ago, because it has failed and there is no "+
-			"dead-letter topic (%d in all).", dropped.Last.Offset, dropped.Last.Partition,
-			formatDuration(dropped.LastAgo), dropped.Count),
-		Advice: fmt.Sprintf("Keep such messages with `tapedeck subscription update %s --dead-letter-topic TOPIC`. "+
-			"The topic still has the dropped ones, so a seek delivers them again.", s.ref)}
-}
-
 // failingLately remarks on failures that have not lasted long enough.
 func (s *subject) failingLately() *Diagnosis {
 	run, latest := &s.health.Failing, s.Description.Outcomes.Latest
@@ -226,21 +218,21 @@ func (s *subject) failingLately() *Diagnosis {
 	case run.Messages > 0 && s.backlog > 0 && s.health.Breaker.State != call.BreakerOpen:
 		return &Diagnosis{Cause: Retrying, Duration: run.For,
 			Summary: "Deliveries have been failing for " + formatDuration(run.For) + "."}
-	case latest.Failed >= minMessages && (mostlyFails(latest) || givesUpMany(latest)):
-		return &Diagnosis{Cause: Retrying, Summary: sentence("Lately, " + s.describeOutcomes(s.Description.Outcomes.All))}
+	case givesUpMany(latest) || (latest.Failed >= call.MinMessages && mostlyFails(latest)):
+		return &Diagnosis{Cause: Failing, Summary: sentence("So far, " + s.describeOutcomes(&s.Description.Outcomes))}
 	}
 	return nil
 }
 
 // isBackingOff reports whether a push worker may be waiting after a failure. It makes no pulls then.
 func (s *subject) isBackingOff() bool {
-	return s.isPush() && s.health.Failing.LastAgo > 0 && s.health.Failing.LastAgo < call.OutcomeWindow
+	return s.isPush() && s.health.Failing.LastAgo > 0 && s.health.Failing.LastAgo < 2*call.AlarmAfter
 }
 
 // isWaitingToPush reports whether a push worker has sent nothing since a failure, as after a Retry-After.
 func (s *subject) isWaitingToPush() bool {
 	waited := s.health.Failing.LastAgo
-	wasActiveSince := func(p call.SubscriptionPartition) bool { return p.Health.IdleFor < waited-s.noticeAfter/2 }
-	return s.isBackingOff() && s.backlog > 0 && waited >= s.noticeAfter &&
+	wasActiveSince := func(p call.SubscriptionPartition) bool { return p.Health.IdleFor < waited-s.noticeAfter()/2 }
+	return s.isBackingOff() && s.backlog > 0 && waited >= s.noticeAfter() &&
 		!slices.ContainsFunc(s.Partitions, wasActiveSince)
 }

@@ -13,12 +13,8 @@ import (
 
 // This file diagnoses a Kafka consumer group, of which the broker sees only the members and their commits.
 
-// groupStuckAfter is how long messages must wait for a commit before that is an alarm. Healthy consumers can commit
-// minutes apart, and Kafka's clients allow that long between two polls by default.
-const groupStuckAfter = model.DefaultStuckAfter
-
-// groupChronicAfter is the age from which any deficit is an alarm. Unlike a subscription, a group has no trend.
-const groupChronicAfter = 2 * alarmAfter
+// groupLimits are fixed, because a group has no settings.
+var groupLimits = limits{stuckAfter: call.StuckAfter}
 
 // OfGroup diagnoses a consumer group whose partitions have their bounds and backlogs.
 func OfGroup(d *call.GroupDescription) Diagnosis {
@@ -170,9 +166,9 @@ func (g group) worst(atLeast time.Duration, of func(*call.GroupPartition) time.D
 // when it commits.
 func patience(p *call.GroupPartition) time.Duration {
 	if p.Progress.SelfAssigned {
-		return groupStuckAfter
+		return call.StuckAfter
 	}
-	return alarmAfter
+	return call.AlarmAfter
 }
 
 // absence returns how long a partition has had no consumer. A rebalance only interrupts an assignment.
@@ -211,7 +207,7 @@ func (g group) unavailable() *Diagnosis {
 }
 
 // MayBeUnreadable reports whether OfGroup needs the Backlog.Unreadable of a partition in which messages wait.
-func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= noticeAfter }
+func MayBeUnreadable(p *call.GroupPartition) bool { return p.Progress.UnchangedFor >= call.NoticeAfter }
 
 // FirstWaiting returns the offset at which the consumer of a located partition continues.
 func FirstWaiting(p *call.GroupPartition) model.Offset { return p.Gaps.Skip(firstWaiting(p)) }
@@ -242,7 +238,7 @@ func (g group) unreadable() *Diagnosis {
 
 // endlessRebalance has the cause Hung, because a rebalance waits for the members' handlers to end.
 func (g group) endlessRebalance() *Diagnosis {
-	if g.Health.RebalancingFor < alarmAfter {
+	if g.Health.RebalancingFor < call.AlarmAfter {
 		return nil
 	}
 	d := &Diagnosis{Cause: Hung, Duration: g.Health.RebalancingFor, Member: model.MemberID(g.Health.Awaited),
@@ -259,7 +255,7 @@ func (g group) endlessRebalance() *Diagnosis {
 // crashLoop needs no position, which a group lacks before its first commit. Any stored message may be waiting.
 func (g group) crashLoop() *Diagnosis {
 	restarts := g.Health.Restarts
-	if restarts.For < alarmAfter {
+	if restarts.For < call.AlarmAfter {
 		return nil
 	}
 	for p := range GroupPartitions(g.GroupDescription) {
@@ -283,36 +279,38 @@ func (g group) stopped() *Diagnosis {
 	if loop := g.crashLoop(); loop != nil {
 		return loop
 	}
-	if p, count := g.worst(groupStuckAfter, g.stoppedFor()); count > 0 {
-		return g.stuck(p, count)
+	var f finding[*call.GroupPartition]
+	catchingUp := g.membersCatchingUp()
+	for p := range GroupPartitions(g.GroupDescription) {
+		f.add(groupLimits, p, g.queue(p, catchingUp))
 	}
-	if _, count := g.worst(alarmAfter, g.unreadFor); count > 0 {
+	switch f.symptom {
+	case onTime:
+		return nil
+	case unattended:
 		return g.noConsumer()
+	default:
+		return g.stuck(f.partition, f.count)
 	}
-	return nil
 }
 
-// stoppedFor returns a function that tells how long a partition has not advanced without an excuse.
-func (g group) stoppedFor() func(*call.GroupPartition) time.Duration {
-	catchingUp := g.membersCatchingUp()
-	return func(p *call.GroupPartition) time.Duration {
-		d := g.uncommittedFor(p)
-		// A client works through one partition's prefetched records before it turns to the next.
-		if awaitsTurn := catchingUp[p.Member] && d < maxExcuse; awaitsTurn {
-			return 0
-		}
-		return d
+func (g group) queue(p *call.GroupPartition, catchingUp map[string]bool) queue {
+	q := queue{waited: g.age(p), stoppedFor: p.Progress.UnchangedFor, awaitsTurn: catchingUp[p.Member],
+		isAnonymous: p.Progress.SelfAssigned}
+	if g.isAbandoned(p) {
+		q.absentFor = g.absence(p)
 	}
+	return q
 }
 
 // OfGroupMembers returns an alarm for each member that has a stuck partition.
 func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
 	g, found := group{d}, map[string]*Diagnosis{}
-	stoppedFor := g.stoppedFor()
+	catchingUp := g.membersCatchingUp()
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
 		isReadable := p.Backlog.Unreadable == call.NoReadProblem
-		if p.Member != "" && isReadable && stoppedFor(p) >= groupStuckAfter {
+		if symptom, _ := groupLimits.overdue(g.queue(p, catchingUp)); p.Member != "" && isReadable && symptom != onTime {
 			found[p.Member] = g.stuck(p, 1)
 			found[p.Member].Alarm = true
 		}
@@ -320,12 +318,13 @@ func OfGroupMembers(d *call.GroupDescription) map[string]*Diagnosis {
 	return found
 }
 
-// membersCatchingUp returns the members that have lately committed old messages of some partition.
+// membersCatchingUp returns the members that have lately committed old messages of some partition. A client works
+// through one partition's prefetched records before it turns to the next.
 func (g group) membersCatchingUp() map[string]bool {
 	members := map[string]bool{}
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		if p.Member != "" && p.Progress.UnchangedFor < alarmAfter && g.wasBehindAtCommit(p) {
+		if p.Member != "" && p.Progress.UnchangedFor < call.AlarmAfter && g.wasBehindAtCommit(p) {
 			members[p.Member] = true
 		}
 	}
@@ -368,7 +367,7 @@ func (g group) stuck(p *call.GroupPartition, count int) *Diagnosis {
 }
 
 func (g group) lateCommit() *Diagnosis {
-	p, count := g.worst(alarmAfter, func(p *call.GroupPartition) time.Duration {
+	p, count := g.worst(call.AlarmAfter, func(p *call.GroupPartition) time.Duration {
 		if g.unreadFor(p) > 0 { // the wait began before the session of a dead consumer ended
 			return 0
 		}
@@ -386,7 +385,7 @@ func (g group) lateCommit() *Diagnosis {
 }
 
 func (g group) noConsumer() *Diagnosis {
-	p, count := g.worst(alarmAfter, g.unreadFor)
+	p, count := g.worst(call.AlarmAfter, g.unreadFor)
 	if p == nil {
 		return nil
 	}
@@ -412,36 +411,23 @@ func (g group) noConsumer() *Diagnosis {
 }
 
 func (g group) behind() *Diagnosis {
-	t := g.trend()
-	if t.partitions == 0 {
-		return nil
-	}
-	d := &Diagnosis{Cause: Behind, Duration: t.age, Summary: "The group is " + t.describe(formatMessages(g.lag()))}
-	if t.all.Window == 0 {
-		d.Summary += "; its rates are still being measured."
-		return d
-	}
-	d.Rates = t.all.Rates()
-	d.Summary += ": " + d.Rates.Describe("committed") + "."
-	return d
+	f := g.flow()
+	return f.describe(formatMessages(g.lag()), "committed")
 }
 
 func (g group) fallingBehind() *Diagnosis {
-	t := g.trend()
-	if !t.isBad(groupChronicAfter) {
+	d := g.behind()
+	if d == nil || d.Cause != TooSlow {
 		return nil
 	}
-	d := &Diagnosis{Cause: TooSlow, Duration: t.age, Rates: t.all.Rates()}
-	d.Summary = "The consumers are too slow, " + t.describe(formatMessages(g.lag())) + ": " +
-		d.Rates.Describe("committed") + "."
 	d.Advice = "Add consumers, or speed up the handler."
-	if _, behind := g.worst(BehindAfter, g.age); behind == 1 && len(g.Partitions) > 1 {
+	if _, behind := g.worst(call.RateWindow, g.age); behind == 1 && len(g.Partitions) > 1 {
 		d.Advice = "Only one partition is behind: speed up the handler, or spread the keys more evenly."
 	} else if len(g.Members) >= len(g.Partitions) {
 		d.Advice = allPartitionsBusy
 	}
 	// The rates end with the last commit, so they stay the same while a handler hangs.
-	if p, count := g.worst(alarmAfter, g.stoppedFor()); count > 0 {
+	if p, count := g.worst(call.AlarmAfter, g.uncommittedFor); count > 0 && !g.membersCatchingUp()[p.Member] {
 		d.Advice = fmt.Sprintf("Partition %d of %s has had no commit for %s%s. %s%s", p.Partition, p.Topic,
 			formatDuration(g.uncommittedFor(p)), on(model.MemberID(g.describeMember(p.Member))), unlessItHangs, d.Advice)
 	}

@@ -35,7 +35,8 @@ func TestOfGroup(t *testing.T) {
 	flows := func(p *partition, committed, published uint64) {
 		p.Offset = 60
 		p.Progress = call.CommitProgress{Window: 30 * time.Second, Advanced: committed}
-		p.Backlog = call.GroupBacklog{OldestTime: now - model.Wall(time.Minute), Published: published, PublishedKnown: true}
+		p.Backlog = call.GroupBacklog{OldestTime: now - model.Wall(time.Minute),
+			RecentPublishes: call.Advance{Window: 30 * time.Second, Count: published}}
 	}
 	for _, c := range []struct {
 		name    string
@@ -73,10 +74,6 @@ func TestOfGroup(t *testing.T) {
 			flows(p, 60, 30)
 			p.Gaps = call.Gaps{{From: 0, To: 45}}
 		}, TooSlow, true, "0.5 messages/s are committed and 1 published, so it does not catch up."},
-		{"a burst within the window", func(_ *description, p *partition) {
-			flows(p, 60, 400)
-			p.Progress.Window = 4 * time.Minute
-		}, Behind, false, "still being measured"},
 		{"its member catches up in another partition", func(d *description, p *partition) {
 			p.Progress.UnchangedFor = 10 * time.Minute
 			other := *p
@@ -99,6 +96,8 @@ func TestOfGroup(t *testing.T) {
 			false, "no members and no offsets"},
 		{"a small deficit that lasts", func(_ *description, p *partition) {
 			flows(p, 2, 4)
+			p.Progress.Long = call.Advance{Window: call.LongWindow, Count: 40}
+			p.Backlog.TrendPublishes = call.Advance{Window: call.LongWindow, Count: 80}
 			p.Backlog.OldestTime = now - model.Wall(3*time.Minute)
 		}, TooSlow, true, "so it does not catch up"},
 		{"a failed lookup", func(_ *description, p *partition) { p.Backlog = call.GroupBacklog{} }, Unknown, false,
@@ -139,7 +138,7 @@ func TestSpareMembers(t *testing.T) {
 func TestEveryStuckMemberHasAnAlarm(t *testing.T) {
 	d := stuckGroup()
 	second, healthy := d.Partitions[0], d.Partitions[0]
-	second.Member, second.Progress.UnchangedFor = "mail-2", groupStuckAfter
+	second.Member, second.Progress.UnchangedFor = "mail-2", call.StuckAfter
 	healthy.Member, healthy.Offset = "mail-3", 100
 	d.Partitions = append(d.Partitions, second, healthy)
 	if found := OfGroupMembers(d); len(found) != 2 || found["mail-2"] == nil || !found["mail-2"].Alarm {
@@ -154,5 +153,13 @@ func TestTheAdviceForAnUnreadTopicIsASafeCommand(t *testing.T) {
 		if got := OfGroup(d).Advice; !strings.Contains(got, want) {
 			t.Errorf("%s: %s", name, got)
 		}
+	}
+}
+
+func TestABurstWithinTheWindowIsNoRate(t *testing.T) {
+	d := slowGroup()
+	d.Partitions[0].Progress.Window = 5 * time.Minute
+	for p := range PublishPeriods(d) {
+		t.Errorf("the publishes of partition %d are counted", p.Partition)
 	}
 }

@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -12,11 +11,8 @@ import (
 // Lost is the cause for messages that retention deleted before they were handled.
 const Lost Cause = 40
 
-// lossAlarm is how long a loss is an alarm, whatever consumers and operators do meanwhile.
-const lossAlarm = time.Hour
-
-// IsRecentLoss reports whether the last loss is still an alarm.
-func IsRecentLoss(l call.LostMessages) bool { return l.Count > 0 && l.LastAgo < lossAlarm }
+// IsRecentLoss reports whether the last loss is still an alarm, whatever consumers and operators have done since.
+func IsRecentLoss(l call.LostMessages) bool { return l.Count > 0 && l.LastAgo < call.MaxExcuse }
 
 func (s *subject) lost() *Diagnosis {
 	return ofLosses(s.Description.Unhandled.Losses, "acknowledged", "in all")
@@ -62,4 +58,18 @@ func ofLosses(l call.LostMessages, handled, scope string) *Diagnosis {
 			formatDuration(l.LastAgo), handled, formatBound(l.Count, l.AtMost), scope),
 		Advice: "The nodes' logs have the offsets, if the messages can be published again. To prevent more losses, " +
 			"raise the topic's --retention or --retention-bytes, and find out why the backlog got so old."}
+}
+
+// discarding ends as soon as the subscription keeps its messages.
+func (s *subject) discarding() *Diagnosis {
+	dropped := &s.health.Discards
+	if !s.settings.DropsRejected() || dropped.Count == 0 || dropped.LastAgo >= call.LongWindow {
+		return nil
+	}
+	return &Diagnosis{Cause: Discarding, Message: &dropped.Last, Duration: dropped.LastAgo,
+		Summary: fmt.Sprintf("Offset %d of partition %d was dropped %s ago, because it has failed and there is no "+
+			"dead-letter topic (%d in all).", dropped.Last.Offset, dropped.Last.Partition,
+			formatDuration(dropped.LastAgo), dropped.Count),
+		Advice: fmt.Sprintf("Keep such messages with `tapedeck subscription update %s --dead-letter-topic TOPIC`. "+
+			"The topic still has the dropped ones, so a seek delivers them again.", s.ref)}
 }

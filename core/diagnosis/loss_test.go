@@ -9,7 +9,7 @@ import (
 )
 
 func TestALossIsAnAlarmForAnHour(t *testing.T) {
-	for _, ago := range []time.Duration{0, lossAlarm - time.Second, lossAlarm} {
+	for _, ago := range []time.Duration{0, call.MaxExcuse - time.Second, call.MaxExcuse} {
 		losses := call.LostMessages{Count: 7, AtMost: true, LastAgo: ago}
 		working, paused := newSample(), newSample()
 		working.Description.Unhandled.Losses = losses
@@ -21,7 +21,7 @@ func TestALossIsAnAlarmForAnHour(t *testing.T) {
 			"group":   OfGroup(&call.GroupDescription{Health: call.GroupHealth{Now: now}, Losses: losses}),
 		} {
 			isReported := d.Cause == Lost && d.Alarm && strings.Contains(d.Summary, "at most 7 messages")
-			if isReported != (ago < lossAlarm) {
+			if isReported != (ago < call.MaxExcuse) {
 				t.Errorf("%s, %v after a loss: %+v", name, ago, d)
 			}
 		}

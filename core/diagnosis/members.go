@@ -98,7 +98,7 @@ func (s *subject) holding(m *call.MemberState, heldFor time.Duration) *Diagnosis
 	}
 	d.Member = m.ID
 	holds := fmt.Sprintf("Member %s holds %s", m.ID, formatMessages(m.Leased))
-	if unfinishedFor := m.Health.UnfinishedFor; unfinishedFor >= s.noticeAfter {
+	if unfinishedFor := m.Health.UnfinishedFor; unfinishedFor >= s.noticeAfter() {
 		d.Summary = holds + " and has finished none for " + formatDuration(unfinishedFor) + "."
 	} else {
 		d.Summary = holds + ", and has not finished one of them for " + formatDuration(heldFor) + "."
@@ -108,7 +108,7 @@ func (s *subject) holding(m *call.MemberState, heldFor time.Duration) *Diagnosis
 
 // running remarks on a handler that is only taking long.
 func (s *subject) running() *Diagnosis {
-	p, count := s.worst(s.noticeAfter, s.heldFor)
+	p, count := s.worst(s.noticeAfter(), s.heldFor)
 	if count == 0 {
 		return nil
 	}
@@ -137,7 +137,7 @@ func OfMembers(r *call.GetSubscriptionResult) map[model.MemberID]*Diagnosis {
 			found[d.Member] = d
 		}
 	}
-	isAllStopped := s.nothingSucceeds() || (len(byPartition) > 0 && s.nothingAdvancedFor >= s.alarmAfter)
+	isAllStopped := s.nothingSucceeds() || (len(byPartition) > 0 && s.nothingAdvancedFor >= s.alarmAfter())
 	for i := range r.Description.Members {
 		m := &r.Description.Members[i]
 		d := cmp.Or(s.memberFailing(m), s.memberStopped(m), found[m.ID])

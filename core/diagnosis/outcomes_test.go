@@ -46,8 +46,8 @@ func (s *sample) hasBadJob() {
 	settings.DeadLetterTopic = "dead"
 	s.fails(9, 2*time.Hour, "")
 	s.waited(2 * time.Hour)
-	s.Description.Outcomes = steadily(10, 0, 0)
 	s.p.Lag = 1
+	s.p.UntriedTime = 0
 	s.p.Progress = call.PartitionProgress{StoppedFor: 2 * time.Hour, RetriedFor: 2 * time.Hour}
 }
 
@@ -93,11 +93,24 @@ func TestOutcomes(t *testing.T) {
 		"a message fails where nothing else is tried": {func(s *sample) { s.fails(9, time.Hour, "") }, Stuck, true,
 			"It is not known whether"},
 		"a bad job has attempts left": {(*sample).hasBadJob, Retrying, false, "attempt 9"},
-		"no other job succeeds":       {func(s *sample) { s.hasBadJob(); s.stops(2 * time.Hour) }, Stuck, true, "attempt 9"},
-		"none has since a failover": {func(s *sample) { s.hasBadJob(); s.Description.Outcomes = call.Outcomes{} }, Stuck,
-			true, "attempt 9"},
-		"a bad job blocks its key": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.KeyOrdered = true }, Stuck,
-			true, "A key of partition 3"},
+		"no other job is left": {func(s *sample) {
+			s.stops(2 * time.Hour)
+			s.hasBadJob()
+		}, Retrying, false, "attempt 9"},
+		"the same before cluster version 8": {func(s *sample) {
+			s.stops(2 * time.Hour)
+			s.hasBadJob()
+			s.p.Ready = call.Ready{}
+		}, Retrying, false, "attempt 9"},
+		"its backoff has ended, and nobody takes it": {func(s *sample) {
+			s.hasBadJob()
+			s.p.Ready.DueFor, s.p.Health.IdleFor = time.Minute, time.Minute
+		}, NoConsumer, true, "does not pull"},
+		"a bad job blocks its key": {func(s *sample) {
+			s.hasBadJob()
+			s.waited(time.Minute)
+			s.Subscription.Settings.KeyOrdered = true
+		}, Stuck, true, "A key of partition 3"},
 		"a bad job has no attempt limit": {func(s *sample) { s.hasBadJob(); s.Subscription.Settings.MaxAttempts = 0 },
 			Stuck, true, "attempt 9"},
 		"a lease keeps ending": {func(s *sample) {
@@ -105,7 +118,7 @@ func TestOutcomes(t *testing.T) {
 			s.p.Health.Failed.Cause, s.p.Progress.FailsAlone = "timed-out", true
 		}, Stuck, true, "It is not known whether"},
 		"one broken worker": {(*sample).hasBrokenWorker, Failing, true, "On member worker-7, all " +
-			"deliveries have failed in the last 2m, and 80 of 80 messages were dead-lettered, last error: no password."},
+			"recent deliveries have failed, and 60 of 60 messages were dead-lettered, last error: no password."},
 		"a worker's breaker is open": {func(s *sample) {
 			s.hasBrokenWorker()
 			for i := range s.Description.Members {
@@ -119,13 +132,13 @@ func TestOutcomes(t *testing.T) {
 			s.Description.Members[0].Health.Outcomes = s.Description.Outcomes
 		}, Failing, true, "Some messages succeed, but at least 90%"},
 		"one bad tenant": {func(s *sample) { s.Description.Outcomes = steadily(90, 30, 10) }, Failing, true,
-			"40 of 400 messages were dead-lettered"},
+			"30 of 300 messages were dead-lettered"},
 		"a few poison messages": {func(s *sample) { s.Description.Outcomes = steadily(1000, 30, 10) }, OK, false,
 			"keeping up"},
 		"one burst of them": {func(s *sample) {
 			s.Description.Outcomes = steadily(10, 300, 100)
 			s.Description.Outcomes.Earlier = call.OutcomeCounts{Succeeded: 20}
-		}, Retrying, false, "Lately"},
+		}, Failing, false, "So far"},
 		"a nightly consumer": {func(s *sample) { s.runsNightly(23 * time.Hour) }, NoConsumer, false,
 			"25h that they may wait"},
 		"a filter": {func(s *sample) { s.runsNightly(25 * time.Hour); s.MayOvercount = true }, NoConsumer, true,

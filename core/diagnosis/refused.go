@@ -48,7 +48,7 @@ func (r Refusal) AmendSubscription(d Diagnosis, result *call.GetSubscriptionResu
 func (r Refusal) AmendGroup(d Diagnosis, g *call.GroupDescription) Diagnosis {
 	lacksConsumer := len(g.Members) == 0 || d.Cause == NoConsumer
 	wasReadSince := slices.ContainsFunc(g.Partitions, func(p call.GroupPartition) bool {
-		return p.Progress.UnattendedFor > 0 && r.Age > p.Progress.UnattendedFor+alarmAfter
+		return p.Progress.UnattendedFor > 0 && r.Age > p.Progress.UnattendedFor+call.AlarmAfter
 	})
 	// Only the subscriptions of a share group know when it was last used.
 	if !lacksConsumer || wasReadSince || len(g.Subscriptions) > 0 {

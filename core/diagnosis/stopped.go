@@ -9,39 +9,68 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file judges whether the oldest waiting work gets older without progress.
+// This file measures and explains the waits of a subscription.
 
 // aloneFrom is the attempt from which our clients put a message in no batch, where another one could be at fault.
 const aloneFrom = 5
 
-// stopped measures one message that keeps failing, one handler that does not end, and a whole partition.
-func (s *subject) stopped() *Diagnosis {
-	if p, count := s.worst(s.alarmAfter, s.failingFor); count > 0 {
-		return s.stuck(p, count)
+// queue describes a partition. A message in its backoff is not waiting, but those that it holds up are.
+func (s *subject) queue(p *call.SubscriptionPartition) queue {
+	if backlogOf(p) == 0 {
+		return queue{}
 	}
-	if p, count := s.worst(s.stuckAfter, s.heldFor); count > 0 {
-		return s.hung(p, count)
+	q := queue{waited: s.waited(p), stoppedFor: sinceProgress(p), runningFor: s.heldFor(p),
+		awaitsTurn: s.nothingAdvancedFor < s.stuckAfter, isBusy: s.leased > 0}
+	if s.isAbandoned() {
+		q.absentFor = s.health.UnattendedFor
+		return q
 	}
-	p, count := s.worst(0, s.excessiveStandstill)
-	if p == nil {
-		return nil
+	// A pull can take seconds, for example after an election, so a short stuck_after does not apply here.
+	if unpulledFor := s.unpulledFor(p); unpulledFor >= call.AlarmAfter {
+		q.absentFor = unpulledFor
 	}
-	return s.explainStandstill(p, count)
+
+	failed := &p.Health.Failed
+	q.givesBack = s.keepsOrder() && (p.Health.Deferred || failed.For > 0)
+	if p.Health.Deferred && s.retries >= call.MinMessages { // so many delays are no plan for single messages
+		q.givesBack = true
+		q.waited = s.age(p)
+	}
+	if p.Health.Deferred || s.settings.MaxAttempts == 0 {
+		q.retriedFor = p.Progress.RetriedFor
+	}
+	if q.isBusy && !q.awaitsTurn && !q.givesBack { // the job may be of another partition
+		q.stoppedFor = s.nothingAdvancedFor
+	}
+	hangsNow := q.runningFor >= s.stuckAfter && s.oldestCall(p).First.Offset == failed.Offset
+	switch {
+	case failed.Attempts < call.Repeated || hangsNow:
+	case failed.Cause != "nacked": // a crash or a timeout is no planned retry
+		q.failingFor = failed.For
+	case s.keepsOrder():
+		q.failingFor = min(failed.For, q.waited)
+	}
+	return q
 }
 
-// stoppedIn is like stopped, for one partition.
-func (s *subject) stoppedIn(p *call.SubscriptionPartition) *Diagnosis {
-	switch {
-	case backlogOf(p) == 0:
-		return nil
-	case s.failingFor(p) >= s.alarmAfter:
-		return s.stuck(p, 1)
-	case s.heldFor(p) >= s.stuckAfter:
-		return s.hung(p, 1)
-	case s.excessiveStandstill(p) > 0:
-		return s.explainStandstill(p, 1)
+func (s *subject) stopped() *Diagnosis { return s.stoppedIn(s.Partitions) }
+
+// stoppedIn explains the most overdue of some partitions.
+func (s *subject) stoppedIn(partitions []call.SubscriptionPartition) *Diagnosis {
+	var f finding[*call.SubscriptionPartition]
+	for i := range partitions {
+		f.add(s.limits, &partitions[i], s.queue(&partitions[i]))
 	}
-	return nil
+	switch f.symptom {
+	case onTime:
+		return nil
+	case keepsFailing:
+		return s.stuck(f.partition, f.count)
+	case hangs:
+		return s.hung(f.partition, f.count)
+	default:
+		return s.explainStandstill(f.partition, f.count, f.lasted)
+	}
 }
 
 // OfPartitions returns an alarm for each partition in which work has stopped. The subscription then has an alarm too.
@@ -52,7 +81,7 @@ func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis 
 	}
 	found := map[model.Partition]*Diagnosis{}
 	for i := range s.Partitions {
-		if d := s.stoppedIn(&s.Partitions[i]); d != nil {
+		if d := s.stoppedIn(s.Partitions[i : i+1]); d != nil {
 			d.Alarm = true
 			found[s.Partitions[i].Partition] = d
 		}
@@ -60,94 +89,19 @@ func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis 
 	return found
 }
 
-// excessiveStandstill returns 0 while a standstill is allowed.
-func (s *subject) excessiveStandstill(p *call.SubscriptionPartition) time.Duration {
-	lasted, allowed := s.standstill(p)
-	// The declared wait excuses a consumer that is absent or slow, but not one that gives its messages back.
-	givesBack := !s.isAbandoned() && (p.Health.Deferred || p.Health.Failed.For > 0)
-	if !givesBack {
-		allowed = max(allowed, s.settings.MaxBacklogWait)
-	}
-	if lasted < allowed {
-		return 0
-	}
-	return lasted
-}
-
-// failingFor returns how long one message has been failing again and again, unless its handler now hangs or is gone.
-func (s *subject) failingFor(p *call.SubscriptionPartition) time.Duration {
-	failed := &p.Health.Failed
-	hangsNow := s.heldFor(p) >= s.stuckAfter && s.oldestCall(p).First.Offset == failed.Offset
-	if failed.Attempts < call.Repeated || hangsNow || s.isAbandoned() || s.retriesAsPlanned(p) {
-		return 0
-	}
-	return failed.For
-}
-
-// retriesAsPlanned reports whether a partition's failing message needs nobody's help: it holds up no other one, others
-// succeed, and it will become a dead letter. Its backoff may take hours, and dead letters have their own alert.
-func (s *subject) retriesAsPlanned(p *call.SubscriptionPartition) bool {
-	failed := &p.Health.Failed
-	isUnordered := s.isShared() && !s.settings.KeyOrdered
-	hasAttemptsLeft := s.settings.DeadLetterTopic != "" && failed.Attempts < s.settings.MaxAttempts
-	if !isUnordered || !hasAttemptsLeft || failed.Cause != "nacked" {
-		return false
-	}
-	// A failover restarts the time without progress too, so that alone shows no success.
-	othersSucceed := s.Description.Outcomes.All.Succeeded > 0 && s.nothingAdvancedFor < min(failed.For/2, s.stuckAfter)
-	return p.Progress.FailsAlone || othersSucceed
-}
-
 // heldFor returns how long a partition's oldest call has been running.
 func (s *subject) heldFor(p *call.SubscriptionPartition) time.Duration { return s.oldestCall(p).For }
-
-// standstill returns how long a partition has not advanced, and how long that may last.
-func (s *subject) standstill(p *call.SubscriptionPartition) (lasted, allowed time.Duration) {
-	if s.isAbandoned() {
-		return min(s.age(p), s.health.UnattendedFor), s.alarmAfter
-	}
-	// A pull can take seconds, for example after an election, so a short stuck_after does not apply here.
-	if unpulledFor := s.unpulledFor(p); unpulledFor >= alarmAfter {
-		return unpulledFor, alarmAfter
-	}
-	longest := max(maxExcuse, 2*s.stuckAfter)
-	if s.retriesAsPlanned(p) {
-		if backlogOf(p) == 1 {
-			return 0, longest
-		}
-		return s.stoppedFor(p), longest
-	}
-	if p.Progress.RetriedFor >= longest {
-		return p.Progress.RetriedFor, longest // other messages succeed
-	}
-	lasted = s.stoppedFor(p)
-	switch {
-	case p.Health.Deferred || p.Health.Failed.For > 0:
-		return lasted, s.stuckAfter
-	case s.nothingAdvancedFor < s.stuckAfter: // it waits for its turn
-		return lasted, longest
-	case s.leased > 0: // a deploy may have made a long job begin again
-		return min(lasted, s.nothingAdvancedFor), 2 * s.stuckAfter
-	}
-	return lasted, s.stuckAfter
-}
 
 // sinceProgress falls back on the time without any change where the coordinator reports no progress.
 func sinceProgress(p *call.SubscriptionPartition) time.Duration {
 	return max(p.Progress.StoppedFor, p.Health.IdleFor)
 }
 
-// stoppedFor returns how long a partition's messages have waited while none has succeeded.
-func (s *subject) stoppedFor(p *call.SubscriptionPartition) time.Duration {
-	return min(s.age(p), sinceProgress(p))
-}
-
 // explainStandstill gives the first cause that applies to a partition that does not advance.
-func (s *subject) explainStandstill(p *call.SubscriptionPartition, count int) *Diagnosis {
+func (s *subject) explainStandstill(p *call.SubscriptionPartition, count int, lasted time.Duration) *Diagnosis {
 	if d := cmp.Or(s.noConsumer(), s.notPulling(p, count)); d != nil {
 		return d
 	}
-	lasted, _ := s.standstill(p)
 	d := &Diagnosis{Duration: lasted, Member: p.Owner}
 	d.Summary = fmt.Sprintf("Partition %d%s has not advanced for %s, with %s waiting", p.Partition, others(count),
 		formatDuration(lasted), s.formatBacklog(backlogOf(p)))
@@ -202,15 +156,18 @@ func (s *subject) skipHint(m call.PartitionOffset) string {
 	return "dead-letter this one with `" + command + "`"
 }
 
-// retrying remarks on a message that has not been failing for long.
+// retrying remarks on failed messages that hold up no others, or have not for long.
 func (s *subject) retrying() *Diagnosis {
-	p, count := s.worst(s.noticeAfter, func(p *call.SubscriptionPartition) time.Duration { return p.Health.Failed.For })
+	p, count := s.worst(s.noticeAfter(), func(p *call.SubscriptionPartition) time.Duration { return p.Health.Failed.For })
 	if count == 0 {
 		return nil
 	}
 	d := failedMessage(Retrying, p)
 	d.Summary = sentence(fmt.Sprintf("Offset %d of partition %d first failed %s ago%s: %s", d.Message.Offset, p.Partition,
 		formatDuration(d.Duration), others(count), describeAttempt(&p.Health.Failed)))
+	if s.retries > 1 {
+		d.Summary += fmt.Sprintf(" In all, %d messages are being retried.", s.retries)
+	}
 	return d
 }
 

@@ -3,6 +3,8 @@ package diagnosis
 import (
 	"fmt"
 	"time"
+
+	"github.com/tapedeck/tapedeck/core/call"
 )
 
 // Throttle is the last read that a quota has delayed. Only the node that was called knows it, so it amends a diagnosis.
@@ -14,7 +16,7 @@ type Throttle struct {
 // Amend explains a backlog with the quota, if that still throttles. It keeps the alarm, which the metrics have too.
 func (t Throttle) Amend(d Diagnosis) Diagnosis {
 	isAboutSpeed := d.Cause == TooSlow || d.Cause == Behind
-	if !isAboutSpeed || t.Age >= BehindAfter {
+	if !isAboutSpeed || t.Age >= call.RateWindow {
 		return d
 	}
 	d.Cause = Limit

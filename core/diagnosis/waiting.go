@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,8 +16,8 @@ import (
 // pausedTooLong leaves a pause with an end to its operator, unless the backlog may not wait that long.
 func (s *subject) pausedTooLong() *Diagnosis {
 	pause := s.health.Pause
-	isForgotten := pause.Remaining == 0 && pause.For >= max(maxExcuse, s.settings.MaxBacklogWait)
-	if !isForgotten && !s.isOverdue() {
+	isForgotten := pause.Remaining == 0 && pause.For >= max(call.MaxExcuse, s.maxWait)
+	if !isForgotten && !s.isLate() {
 		return nil
 	}
 	return s.paused()
@@ -48,7 +49,7 @@ func (s *subject) blocked() *Diagnosis {
 		case p.Obstacle.Kind == call.ObstacleFault:
 			why := strings.TrimPrefix(p.Waits, "blocked: ")
 			d.Summary = sentence(fmt.Sprintf("Partition %d is blocked: %s", p.Partition, why))
-			d.Advice = "The consumers are not at fault, and delivery resumes when that is repaired."
+			d.Advice = "Delivery resumes when that is repaired."
 			if p.Unreadable != call.NoReadProblem {
 				seek := fmt.Sprintf("run `tapedeck subscription seek %s %d:OFFSET`", s.ref, p.Partition)
 				d.Advice = storeAdvice(p.Unreadable, s.Subscription.TopicName, seek)
@@ -56,6 +57,12 @@ func (s *subject) blocked() *Diagnosis {
 			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Cursor}
 		default:
 			continue
+		}
+		// Failures are what makes a dead-letter topic matter, so its fault must not hide them.
+		if failures := cmp.Or(s.failing(), s.retrying()); failures != nil {
+			d.Summary += " " + failures.Summary
+			d.Advice = strings.TrimSpace(failures.Advice + " " + d.Advice)
+			d.LastError = failures.LastError
 		}
 		return d
 	}
@@ -79,7 +86,8 @@ func (s *subject) pushBlocked() *Diagnosis {
 }
 
 func (s *subject) noConsumer() *Diagnosis {
-	if !s.isUnattended() || s.isBackingOff() || s.backlog == 0 {
+	oldest, _ := s.worst(0, s.waited)
+	if !s.isUnattended() || s.isBackingOff() || oldest == nil {
 		return nil
 	}
 	d := &Diagnosis{Cause: NoConsumer, Advice: "Start a consumer, or delete the subscription if nothing needs it. " +
@@ -92,16 +100,14 @@ func (s *subject) noConsumer() *Diagnosis {
 	if hasLostEndpoint := !s.isPush() && s.settings.Push != (model.Push{}); hasLostEndpoint {
 		d.Advice = "A Pub/Sub client has removed the push endpoint. Set one again, or start a consumer."
 	}
-	if oldest, _ := s.worst(0, s.age); oldest != nil {
-		d.Summary += " for up to " + formatDuration(s.age(oldest))
-		d.Duration = min(s.age(oldest), s.health.UnattendedFor)
-		// A consumer that works past its ack deadline has neither a session nor a lease, but still sends acks.
-		if d.Duration < s.alarmAfter && s.health.UnattendedFor < s.age(oldest) {
-			d.Summary += ", but the subscription was in use " + formatDuration(s.health.UnattendedFor) + " ago"
-			d.Advice = "If a consumer is running, check that it pulls or extends its leases within the ack deadline."
-		}
+	d.Summary += " for up to " + formatDuration(s.waited(oldest))
+	d.Duration = min(s.waited(oldest), s.health.UnattendedFor)
+	// A consumer that works past its ack deadline has neither a session nor a lease, but still sends acks.
+	if d.Duration < s.alarmAfter() && s.health.UnattendedFor < s.waited(oldest) {
+		d.Summary += ", but the subscription was in use " + formatDuration(s.health.UnattendedFor) + " ago"
+		d.Advice = "If a consumer is running, check that it pulls or extends its leases within the ack deadline."
 	}
-	if wait := s.settings.MaxBacklogWait; wait > 0 && !s.isOverdue() {
+	if wait := s.settings.MaxBacklogWait; wait > 0 && !s.isLate() {
 		d.Summary += ", of the " + formatDuration(wait) + " that they may wait"
 		d.Advice = ""
 	}
@@ -118,7 +124,7 @@ func (s *subject) unpulledFor(p *call.SubscriptionPartition) time.Duration {
 	if owner := s.member(p.Owner); owner != nil && s.isBusy(owner) {
 		return 0
 	}
-	return min(s.age(p), p.Health.IdleFor)
+	return min(s.waited(p), p.Health.IdleFor)
 }
 
 // isBusy also covers an ordered member after a failover, which has no leases until it pulls again.
@@ -132,7 +138,7 @@ func (s *subject) isBusy(m *call.MemberState) bool {
 // notPulling cannot tell a consumer that has stopped from one whose node does not reach the partition.
 func (s *subject) notPulling(p *call.SubscriptionPartition, count int) *Diagnosis {
 	waited := s.unpulledFor(p)
-	if waited < alarmAfter {
+	if waited < call.AlarmAfter {
 		return nil
 	}
 	who := "no member pulls, or the pulls fail"
@@ -176,7 +182,7 @@ func (s *subject) limited() *Diagnosis {
 		d.Rates, d.Duration = behind.Rates, behind.Duration
 	}
 	if d.Rates != nil {
-		d.Summary += "; " + d.Rates.Describe("acked")
+		d.Summary += "; " + d.Rates.describe("acked")
 	}
 	d.Summary += "."
 	return d
@@ -256,6 +262,8 @@ func (s *subject) ok() *Diagnosis {
 	switch {
 	case s.health.Breaker.State == call.BreakerOpen:
 		d.Summary = "No failed message is left, and the next success closes the circuit breaker."
+	case s.backlog == 0 && s.MayOvercount && s.settings.Filter != "" && !s.isPush():
+		d.Summary = "No consumer is connected, and no message that matches the filter has been found."
 	case s.backlog == 0 && s.isUnattended() && !s.isPush():
 		d.Summary = "No message is waiting, and no consumer is connected."
 	case s.backlog == 0:

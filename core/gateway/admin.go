@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -191,7 +190,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 		p := &out.Partitions[i]
 		p.CursorState = cur
 		// The partition is complete once its publish rate is known.
-		finish := func() { countPublished(g, rq, t, p, &d.Health, finish) }
+		finish := func() { g.measureBacklog(rq, t, p, &d.Health, finish) }
 		done := func(l *call.Located, err *model.Error) {
 			if p.Err = err; err == nil {
 				p.HighWatermark, p.LogStart, p.Bytes = l.HighWatermark, l.LogStart, l.Bytes
@@ -227,37 +226,49 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	}
 }
 
-// countPublished counts the publishes of a partition that is behind. They stay unknown if a lookup fails.
-func countPublished(g *Gateway, rq *request, t *model.Topic, p *call.SubscriptionPartition, health *call.Health,
+// measureBacklog finds the age of a partition's first untried message, and then counts its publishes.
+func (g *Gateway) measureBacklog(rq *request, t *model.Topic, p *call.SubscriptionPartition, health *call.Health,
 	done func(),
 ) {
-	start := health.Now - model.Wall(health.Window)
-	isBehind := p.Lag > 0 && p.OldestTime != 0 && p.OldestTime < start
-	if health.Window == 0 || !isBehind {
+	if p.Lag == 0 {
+		done()
+		return
+	}
+	finder := gapFinder{g, rq, t.Partitions[p.Partition], rq.deadline}
+	hasUntried := p.Ready.Untried < p.HighWatermark && !p.Ready.IsUnmatched
+	if hasUntried {
+		p.UntriedTime = p.OldestTime // it stays if the lookup fails
+	}
+	if !hasUntried || p.Ready.Untried <= max(p.Cursor, p.LogStart) {
+		finder.countPublished(p, health, done)
+		return
+	}
+	finder.locateCursor(p.Ready.Untried, func(l *call.Located, err *model.Error) {
+		if err == nil {
+			p.UntriedTime = l.OldestTime
+		}
+		finder.countPublished(p, health, done)
+	})
+}
+
+// countPublished counts the publishes of a partition that is behind. They stay unknown if a lookup fails.
+func (f gapFinder) countPublished(p *call.SubscriptionPartition, health *call.Health, done func()) {
+	waited := p.Waited(health.Now)
+	if health.Window == 0 || waited < health.Window {
 		done()
 		return
 	}
 	count := func(window time.Duration, to *call.Advance, next func()) {
 		req := &call.Locate{Where: model.Start{Kind: model.StartTime, Time: health.Now - model.Wall(window)}}
-		g.askUntil(rq, t.Partitions[p.Partition], req, rq.deadline, func(resp call.Response, err *model.Error) {
-			if err != nil {
-				done()
-				return
+		f.g.askUntil(f.rq, f.group, req, f.deadline, func(resp call.Response, err *model.Error) {
+			if err == nil {
+				first := min(resp.(*call.Located).Offset, p.HighWatermark)
+				*to = call.Advance{Window: window, Count: p.KnownGaps().Count(first, p.HighWatermark)}
 			}
-			first := min(resp.(*call.Located).Offset, p.HighWatermark)
-			*to = call.Advance{Window: window, Count: p.KnownGaps().Count(first, p.HighWatermark)}
 			next()
 		})
 	}
-	age := time.Duration(health.Now - p.OldestTime)
-	recent := &p.RecentPublishes
-	count(call.PublishWindow(health.Window, age), recent, func() {
-		p.Published = uint64(math.Round(float64(recent.Count) * health.Window.Seconds() / recent.Window.Seconds()))
-		p.PublishedKnown = true
-		if p.Progress.Trend.Window == 0 || age < call.TrendAfter {
-			done()
-			return
-		}
+	count(call.PublishWindow(health.Window, waited), &p.RecentPublishes, func() {
 		count(p.Progress.Trend.Window, &p.TrendPublishes, done)
 	})
 }

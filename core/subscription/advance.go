@@ -138,6 +138,7 @@ func (m *Machine) advance(h group.Host, id model.SubscriptionID) {
 	if st := m.state.Subscription(id); st != nil {
 		m.bury(h, st, ls)
 		m.end(h, st, ls)
+		m.scope(st).scanIfDue(h)
 	}
 	if ls.busy != 0 {
 		m.noteDeadline(h, id)

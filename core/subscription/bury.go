@@ -198,7 +198,14 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 		m.endAsked(h, a.id, ls)
 		return
 	}
-	if !ok || st == nil || ls == nil || ls.burials[a.source] == nil || ls.burials[a.source].ask != ask {
+	if !ok || st == nil || ls == nil {
+		return
+	}
+	if scan := ls.scans[a.source]; scan != nil && scan.ask == ask {
+		m.scope(st).scanned(h, a.source, resp)
+		return
+	}
+	if ls.burials[a.source] == nil || ls.burials[a.source].ask != ask {
 		return
 	}
 	b := ls.burials[a.source]

@@ -3,7 +3,7 @@ package subscription
 import "time"
 
 // This file has the durations of the leader's policy, each with its reason. Those of the diagnosis are in
-// health_tracker.go, and users set the others.
+// core/call/thresholds.go, and users set the others.
 
 // When to try again.
 const (

@@ -42,9 +42,6 @@ func (t *healthTracker) JobTime(now model.Mono, n model.Partition, keepsOrder bo
 	if keepsOrder {
 		job = min(job, 2*t.jobs.job)
 	}
-	// The messages behind a long job need a moment to follow it.
-	if p.isUnblocked(now) {
-		job = max(job, p.blockedFor)
-	}
-	return job
+	// The messages behind a long job need time to follow it.
+	return max(job, p.heldUp(now))
 }

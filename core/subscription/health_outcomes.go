@@ -1,8 +1,6 @@
 package subscription
 
 import (
-	"time"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -10,7 +8,7 @@ import (
 const (
 	outcomeIntervals = int64(call.OutcomeWindow / sampleInterval)
 	// earlierFrom is the age, in intervals, from which they are call.Outcomes.Earlier. The newest one is incomplete.
-	earlierFrom = int64(time.Minute/sampleInterval) + 1
+	earlierFrom = int64(call.AlarmAfter/sampleInterval) + 1
 )
 
 // healthOutcomes counts how the deliveries of a subscription or a member have ended. Only time removes a count.
@@ -50,9 +48,9 @@ func (o *healthOutcomes) Describe(now model.Mono) (out call.Outcomes) {
 			continue
 		}
 		addCounts(&out.All, interval.counts)
-		if age < samples {
+		if age < int64(samples) {
 			addCounts(&out.Latest, interval.counts)
-		} else if age >= earlierFrom {
+		} else if age >= earlierFrom && age < earlierFrom+int64(samples) {
 			addCounts(&out.Earlier, interval.counts)
 		}
 	}

@@ -18,27 +18,18 @@ import (
 //     expiring leases change the state, so what Observe sees has held since shortly after the previous call.
 //  2. Report every ack and nack, and call Reset after a seek.
 
+// The resolution of the measurements. Their thresholds are in core/call/thresholds.go.
 const (
 	observeInterval = time.Second
-	// Rates cover the samples, so 30 to 40 seconds.
-	sampleInterval = 10 * time.Second
-	samples        = 4
-	maxStreak      = 5
-	longSamples    = int(call.LongWindow/sampleInterval) + 1
+	sampleInterval  = 10 * time.Second
+	samples         = int(call.RateWindow/sampleInterval) + 1 // so rates cover 30 to 40 seconds
 	// The trend has a sample for each minute.
 	trendEvery   = int(time.Minute / sampleInterval)
-	trendSamples = int(call.MaxTrendWindow / time.Minute)
-
-	// poisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
-	poisonAfter = 5 * time.Second
-
-	// A partition counts as unblocked for unblockedFor, if it had completed nothing for blockedAfter.
-	blockedAfter = 20 * time.Second
-	unblockedFor = 5 * time.Second
-
-	// absenceAfter is the time without a consumer that a diagnosis has reported as an alarm of its own.
-	absenceAfter = time.Minute
+	trendSamples = int(call.LongWindow / time.Minute)
 )
+
+// poisonAfter is how long a message must have been failing when another succeeds, to count as the cause itself.
+const poisonAfter = call.NoticeAfter / 2
 
 // healthLease is a partition's first leased message. The zero value is none.
 type healthLease struct {
@@ -52,6 +43,7 @@ type healthObservation struct {
 	healthCounts
 	Cursor model.Offset
 	First  healthLease
+	IsBusy bool // a message is leased, or the first one has come back
 }
 
 // healthCounts are totals, of which the tracker reports the recent part.
@@ -66,14 +58,14 @@ type partitionHealth struct {
 	firstSince  model.Mono // when First became the first
 	waitedUntil model.Mono // its holder's last completion of a delivery that was no later
 	overtaken   bool       // its holder has completed a later delivery
-	completedAt model.Mono // when Completed last changed
-	unblockedAt model.Mono
-	blockedFor  time.Duration // before unblockedAt
+	busySince   model.Mono // without a completion
+	heldUpAt    model.Mono
+	heldUpFor   time.Duration // the longest such time lately, which has ended at heldUpAt
 	advancedAt  model.Mono    // the last success or move of the cursor, plus the pauses since
 	hasAdvanced bool          // otherwise advancedAt is the start of the measurement
 	succeededTo model.Offset
-	history     [longSamples]healthCounts // the oldest first
-	trend       [trendSamples]uint64      // a ring of Completed, by the minute since the first sample
+	history     [samples]healthCounts // the oldest first
+	trend       [trendSamples]uint64  // a ring of Completed, by the minute since the first sample
 }
 
 // holder is the progress of a session that holds a partition's first lease.
@@ -105,7 +97,7 @@ type healthTracker struct {
 	absentSince  model.Mono             // 0: there is a consumer
 	hasReturned  bool                   // a consumer has come back since the last success
 	lastSuccess  model.Mono             // 0: none
-	streak       []call.PartitionOffset // the different messages that have failed since then, up to maxStreak
+	streak       []call.PartitionOffset // the different messages that have failed since then, up to call.MinMessages
 	firstFailure model.Mono             // since the last success; 0: none
 	lastFailure  model.Mono
 	failure      healthFailure // the last one
@@ -129,7 +121,7 @@ func (t *healthTracker) Observe(now model.Mono, partitions int, observe func(mod
 		if i == len(t.partitions) {
 			t.partitions = append(t.partitions,
 				partitionHealth{healthObservation: healthObservation{healthCounts: o.healthCounts, Cursor: o.Cursor},
-					changedAt: now, completedAt: now, advancedAt: now})
+					changedAt: now, advancedAt: now})
 			t.sampled = 0 // the new partition has no history
 		}
 		t.update(&t.partitions[i], o, changedBy)
@@ -146,12 +138,12 @@ func (t *healthTracker) update(p *partitionHealth, o healthObservation, changedB
 	if o != p.healthObservation {
 		p.changedAt = max(p.changedAt, changedBy)
 	}
-	if o.Completed != p.Completed {
-		if p.completedAt != 0 && changedBy.Sub(p.completedAt) >= blockedAfter {
-			p.unblockedAt = changedBy
-			p.blockedFor = changedBy.Sub(p.completedAt)
-		}
-		p.completedAt = changedBy
+	hasCompleted := o.Completed != p.Completed
+	if busyFor := changedBy.Sub(p.busySince); p.IsBusy && hasCompleted && busyFor >= p.heldUp(changedBy) {
+		p.heldUpAt, p.heldUpFor = changedBy, busyFor
+	}
+	if hasCompleted || !p.IsBusy {
+		p.busySince = changedBy
 	}
 	if o.Cursor != p.Cursor {
 		p.advance(changedBy)
@@ -181,8 +173,12 @@ func (t *healthTracker) update(p *partitionHealth, o healthObservation, changedB
 	}
 }
 
-func (p *partitionHealth) isUnblocked(now model.Mono) bool {
-	return p.unblockedAt != 0 && now < p.unblockedAt.Add(unblockedFor)
+// heldUp returns the longest time for which a job or a retry has lately kept the partition from completing anything.
+func (p *partitionHealth) heldUp(now model.Mono) time.Duration {
+	if now.Sub(p.heldUpAt) >= call.LongWindow {
+		return 0
+	}
+	return p.heldUpFor
 }
 
 func (p *partitionHealth) advance(at model.Mono) {
@@ -203,7 +199,7 @@ func (t *healthTracker) sample(now model.Mono) {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			copy(p.history[:], p.history[1:])
-			p.history[longSamples-1] = p.healthCounts
+			p.history[samples-1] = p.healthCounts
 			if t.sampled%trendEvery == 0 {
 				p.trend[t.sampled/trendEvery%trendSamples] = p.Completed
 			}
@@ -250,12 +246,13 @@ func (t *healthTracker) attended(now model.Mono, isAttended bool) {
 		t.absentSince = cmp.Or(t.absentSince, t.changedBy)
 		return
 	}
-	wasAbsent := t.absentSince != 0 && now.Sub(t.absentSince) >= absenceAfter
+	wasAbsent := t.absentSince != 0 && now.Sub(t.absentSince) >= call.AlarmAfter
 	t.absentSince = 0
 	if !wasAbsent || t.hasReturned {
 		return
 	}
 	t.hasReturned = true
+	t.sampled = 0
 	for i := range t.partitions {
 		t.partitions[i].advance(now)
 		t.partitions[i].changedAt = now
@@ -285,7 +282,7 @@ func (t *healthTracker) unpaused(now model.Mono) {
 // continue afterwards therefore join the earlier ones, and those that have ended are no alarm.
 func (t *healthTracker) OutcomeTime(now model.Mono) model.Mono {
 	if t.pausedAt != 0 {
-		now = min(now, t.pausedAt.Add(samples*sampleInterval))
+		now = min(now, t.pausedAt.Add(call.RateWindow+sampleInterval))
 	}
 	return now.Add(-t.skipped)
 }
@@ -335,6 +332,8 @@ type healthFailure struct {
 	Error       string
 	FailingFor  time.Duration // since the message's first failure
 	Unavailable bool          // see call.FailureRun
+	// WasOvertaken says that it has failed under an earlier leader, and that later messages are acknowledged.
+	WasOvertaken bool
 }
 
 // Failed notes a failure. A message that fails although others have succeeded is no sign of an outage.
@@ -344,7 +343,7 @@ func (t *healthTracker) Failed(now model.Mono, f healthFailure) {
 	}
 	p := &t.partitions[f.Partition]
 	p.changedAt = now // no count shows a delivery that was returned unsent
-	laterSucceeded := f.Offset < p.succeededTo
+	laterSucceeded := f.Offset < p.succeededTo || f.WasOvertaken
 	succeededMeanwhile := t.lastSuccess != 0 && f.FailingFor >= now.Sub(t.lastSuccess)+poisonAfter
 	if (laterSucceeded || succeededMeanwhile) && !f.Unavailable {
 		return
@@ -354,7 +353,7 @@ func (t *healthTracker) Failed(now model.Mono, f healthFailure) {
 	}
 	t.lastFailure = now
 	t.failure = f
-	if len(t.streak) < maxStreak && !slices.Contains(t.streak, f.PartitionOffset) {
+	if len(t.streak) < call.MinMessages && !slices.Contains(t.streak, f.PartitionOffset) {
 		t.streak = append(t.streak, f.PartitionOffset)
 	}
 }
@@ -382,17 +381,7 @@ func (t *healthTracker) Window(now model.Mono) time.Duration {
 	if t.sampled < samples {
 		return 0
 	}
-	return now.Sub(t.sampledAt) + (samples-1)*sampleInterval
-}
-
-// Long returns what a partition has completed during the long window.
-func (t *healthTracker) Long(now model.Mono, n model.Partition) call.Advance {
-	if t.sampled < longSamples {
-		return call.Advance{}
-	}
-	p := &t.partitions[n]
-	return call.Advance{Window: now.Sub(t.sampledAt) + call.LongWindow,
-		Count: p.Completed - min(p.Completed, p.history[0].Completed)}
+	return now.Sub(t.sampledAt) + call.RateWindow
 }
 
 // Trend returns what a partition has completed during the trend's window.
@@ -400,7 +389,7 @@ func (t *healthTracker) Trend(now model.Mono, n model.Partition) call.Advance {
 	newest := t.sampled - 1
 	firstMinute := max(0, newest/trendEvery-(trendSamples-1))
 	window := now.Sub(t.sampledAt) + time.Duration(newest-firstMinute*trendEvery)*sampleInterval
-	if t.sampled == 0 || window < call.MinTrendWindow {
+	if t.sampled < samples {
 		return call.Advance{}
 	}
 	p := &t.partitions[n]
@@ -419,9 +408,8 @@ func (t *healthTracker) First(p model.Partition) healthLease {
 func (t *healthTracker) Describe(now model.Mono, n model.Partition) call.PartitionHealth {
 	p := &t.partitions[n]
 	out := call.PartitionHealth{IdleFor: now.Sub(p.changedAt)}
-	out.Unblocked = p.isUnblocked(now)
 	if t.sampled >= samples {
-		before := p.history[longSamples-samples]
+		before := p.history[0]
 		out.Completed = p.Completed - min(p.Completed, before.Completed)
 		out.Returned = p.Returned - before.Returned
 	}

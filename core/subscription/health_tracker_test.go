@@ -53,7 +53,8 @@ func TestOnlyTimeRemovesOutcomes(t *testing.T) {
 	start := model.Mono(time.Hour)
 	outcomes.Add(start, call.OutcomeCounts{Failed: 1})
 	for after, want := range map[time.Duration][3]uint64{
-		39 * time.Second: {1, 0, 1}, time.Minute: {1, 0, 0}, 70 * time.Second: {1, 1, 0}, 2 * time.Minute: {},
+		39 * time.Second: {1, 0, 1}, time.Minute: {1, 0, 0}, 70 * time.Second: {1, 1, 0}, 2 * time.Minute: {1, 0, 0},
+		call.LongWindow: {},
 	} {
 		o := outcomes.Describe(start.Add(after))
 		if got := [3]uint64{o.All.Failed, o.Earlier.Failed, o.Latest.Failed}; got != want {

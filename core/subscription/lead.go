@@ -66,6 +66,8 @@ type leadSubscription struct {
 	emptyAt      model.Mono // when a pull was last granted nothing
 
 	slowReads map[model.Partition]slowRead
+	scans     map[model.Partition]*filterScan
+	scanAt    model.Mono // 0: no scan has been planned
 	health    healthTracker
 	outcomes  healthOutcomes
 	resumeAt  model.Mono // the end of a pause
@@ -117,7 +119,7 @@ func (l *lead) subscription(id model.SubscriptionID) *leadSubscription {
 	ls := l.subscriptions[id]
 	if ls == nil {
 		ls = &leadSubscription{sessions: map[model.MemberID]*session{}, nextDeadline: model.Never, resumeAt: model.Never,
-			burials: map[model.Partition]*burial{}, discardAt: model.Never}
+			burials: map[model.Partition]*burial{}, scans: map[model.Partition]*filterScan{}, discardAt: model.Never}
 		l.subscriptions[id] = ls
 	}
 	return ls
@@ -245,6 +247,9 @@ func (m *Machine) deadline(h group.Host, st *state.Subscription, ls *leadSubscri
 	at = min(at, m.delivery(st).deadline(&t), m.lingerEnd(h, st, ls), ls.resumeAt)
 	if t.discards {
 		at = min(at, ls.discardAt)
+	}
+	if m.scope(st).isFilteredAndUnused() {
+		at = min(at, ls.scanAt)
 	}
 	if st.Ending() && ls.ending == 0 {
 		at = min(at, ls.endAt)

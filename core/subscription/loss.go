@@ -16,6 +16,7 @@ func addLossReader(v *state.LossCommand, h group.Host, s scope) {
 	}
 	reader := state.LossReader{ID: s.st.ID()}
 	if part.Cursor() < v.Start.Offset {
+		s.passUnmatched(h, v.Start)
 		def, isKnown := h.Catalog().SubscriptionByID(s.st.ID())
 		// The leases of ordered mode are not replicated, so Apply does not see them.
 		first := state.Place{Partition: v.Start.Partition, Offset: max(part.Cursor(), part.LogStart())}

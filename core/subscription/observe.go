@@ -30,7 +30,8 @@ func (s scope) observe(h group.Host) {
 		counts := healthCounts{Completed: uint64(part.Cursor()) + part.AckedAhead(), Returned: part.Returned()}
 		first := d.firstLease(p)
 		isAttended = isAttended || first.Holder != 0
-		return healthObservation{healthCounts: counts, Cursor: part.Cursor(), First: first}
+		isBusy := first.Holder != 0 || part.Failure(part.Cursor()) != nil
+		return healthObservation{healthCounts: counts, Cursor: part.Cursor(), First: first, IsBusy: isBusy}
 	})
 	s.ls.health.attended(h.Now(), isAttended)
 }
@@ -125,6 +126,7 @@ func (s scope) observeFailures(h group.Host, p *proposal, c state.Command, out *
 			Error:           note.text,
 			FailingFor:      failingFor,
 			Unavailable:     isUnavailable,
+			WasOvertaken:    failingFor > h.Now().Sub(s.m.lead.since) && part.Acked().Within(at.Offset, state.NoEnd) > 0,
 		})
 	}
 }
@@ -184,10 +186,42 @@ func (s scope) describeHealth(h group.Host, d *call.Description, t *terms) {
 			facts.IdleFor = min(facts.IdleFor, max(0, now.Sub(part.delayEnd(part.Cursor()))))
 		}
 		d.Cursors[i].Health = facts
+		if t.statesVerdicts {
+			d.Cursors[i].Ready = s.describeReady(p, now, age)
+		}
 		for _, sequence := range part.Letters().Next {
 			d.Health.DeadLetters += uint64(sequence.Next)
 		}
 	}
+}
+
+// describeReady tells the messages that could be handled now from those in a backoff.
+func (s scope) describeReady(p model.Partition, now model.Mono, age model.Wall) call.Ready {
+	part, delivery := s.noted(p), s.m.delivery(s.st)
+	out := call.Ready{Known: true, Untried: s.firstUntried(p), Retrying: uint64(len(part.Failed()))}
+	if s.needsScan(p) {
+		scan := s.scanOf(p)
+		out.Untried = scan.To
+		out.IsUnmatched = !scan.mayHaveMatch
+	}
+	for i := range part.Failed() {
+		offset := part.Failed()[i].Offset()
+		if delivery.leaseOf(state.Place{Partition: p, Offset: offset}).Holder == 0 {
+			note := part.notes.find(offset)
+			out.DueFor = max(out.DueFor, min(now.Sub(note.until), time.Duration(age-note.lastAt)))
+		}
+	}
+	return out
+}
+
+// firstUntried returns a partition's first unacknowledged offset that has never come back.
+func (s scope) firstUntried(p model.Partition) model.Offset {
+	part := s.st.Partition(p)
+	offset := part.Acked().Free(max(part.Cursor(), part.LogStart()))
+	for part.Failure(offset) != nil {
+		offset = part.Acked().Free(offset + 1)
+	}
+	return offset
 }
 
 // describeFailed returns the first message that has failed repeatedly, or else the first that has failed.

@@ -133,7 +133,6 @@ func (s scope) describeProgress(h group.Host, p model.Partition, failed *call.Fa
 	var out call.PartitionProgress
 	stoppedFor, hasAdvanced := s.ls.health.StoppedFor(now, p)
 	out.StoppedFor = stoppedFor
-	out.Long = s.ls.health.Long(now, p)
 	out.Trend = s.ls.health.Trend(now, p)
 	if report := part.notes.find(failed.Offset).report; failed.Present && report != nil {
 		out.FailsAlone = report.failsAlone

@@ -44,12 +44,13 @@ var incidents = []incident{
 	{name: "nack-delay", modes: allModes, play: nackDelay},
 	{name: "idle", modes: allModes, play: idle},
 	{name: "no-consumer", modes: allModes, play: noConsumer},
-	{name: "stuck-message", modes: []mode{ordered, shared}, play: stuckMessage},
+	{name: "stuck-message", modes: []mode{ordered, keyOrdered}, play: stuckMessage},
+	{name: "bad-job", modes: []mode{shared}, play: badJob},
 	{name: "never-used", modes: []mode{ordered}, only: golang, play: neverUsed},
 	{name: "burst", modes: allModes, play: burst},
 	{name: "stuck-key", modes: []mode{keyOrdered}, play: stuckKey},
 	{name: "hung", modes: allModes, play: hung},
-	{name: "timeout", modes: allModes, only: push, play: pushTimeout},
+	{name: "timeout", modes: []mode{keyOrdered}, only: push, play: pushTimeout},
 	{name: "failing", modes: allModes, play: failing},
 	{name: "breaker", modes: allModes, play: openBreaker},
 	{name: "paused", modes: allModes, play: paused},
@@ -153,7 +154,9 @@ func neverUsed(c *testCase) {
 
 func stuckMessage(c *testCase) {
 	c.start(poisoned)
-	c.expect(c.startTraffic(), finding{cause: "stuck", alarm: true, alert: alertStuck, after: time.Minute, isExact: true,
+	onset := c.startTraffic()
+	c.topic.publish(keys) // one of them waits behind the culprit
+	c.expect(onset, finding{cause: "stuck", alarm: true, alert: alertStuck, after: time.Minute, isExact: true,
 		namesCulprit: true, namesMember: true, lastError: c.reported(errPoison)})
 	c.skipCulprit()
 	c.finish()
@@ -205,8 +208,10 @@ func pushTimeout(c *testCase) {
 	const ackDeadline = 3 * time.Second
 	c.cli("update", fmt.Sprintf("--stuck-after %v --ack-deadline %v", stuckAfter, ackDeadline))
 	c.start(c.blockAtCulprit)
+	onset := c.startTraffic()
+	c.topic.publish(keys) // one of them waits behind the culprit
 	// The first timeout counts as a failure of the endpoint.
-	c.expect(c.startTraffic(), finding{cause: "stuck", alarm: true, alert: alertStuck, after: 2*ackDeadline + stuckAfter,
+	c.expect(onset, finding{cause: "stuck", alarm: true, alert: alertStuck, after: 2*ackDeadline + stuckAfter,
 		namesCulprit: true, namesMember: true, lastError: "no response"})
 	c.skipCulprit()
 	c.finish()
@@ -237,10 +242,10 @@ func openBreaker(c *testCase) {
 }
 
 // overload publishes four times as fast as the consumer works. It returns the time after which the oldest message has
-// waited for the guide's 40 seconds.
+// waited for the guide's minute. Its own job, and one that held it up, do not count.
 func (c *testCase) overload(job time.Duration, handlers int) (onset time.Time, after time.Duration) {
 	c.keepPublishing(job / time.Duration(4*handlers))
-	return time.Now(), (40 * time.Second * 4 / 3).Round(time.Second)
+	return time.Now(), ((time.Minute + 2*job) * 4 / 3).Round(time.Second)
 }
 
 func tooSlow(c *testCase) {
@@ -304,6 +309,16 @@ func deadLetter(c *testCase) {
 }
 
 // The remaining cases are controls, which must never be an alarm.
+
+// badJob keeps failing, but holds up no other message.
+func badJob(c *testCase) {
+	c.start(poisoned)
+	onset := c.startTraffic()
+	c.expect(onset, finding{cause: "retrying", after: 10 * time.Second, namesCulprit: true})
+	c.watch(onset.Add(controlTime))
+	c.skipCulprit()
+	c.finish()
+}
 
 func idle(c *testCase) {
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))

@@ -30,7 +30,7 @@ var outcomeIncidents = []incident{
 	{name: "endless-nack", modes: allModes, only: typescript, play: endlessNack},
 }
 
-// TestIntegrationOutcomes takes longer than TestIntegrationIncidents, because shares are measured over two minutes.
+// TestIntegrationOutcomes takes longer than TestIntegrationIncidents, because a share must last for over a minute.
 func TestIntegrationOutcomes(t *testing.T) { playAll(t, outcomeIncidents, golang, typescript, python) }
 
 // hungBesideBuffer has one handler, so the first messages of the other partitions only wait in the buffer.

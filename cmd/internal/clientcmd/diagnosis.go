@@ -34,7 +34,7 @@ func diagnosisCell(d *tapedeckv1.Diagnosis) string {
 	switch {
 	case d == nil:
 		return ""
-	case d.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_OK:
+	case d.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_OK && d.GetAdvice() == "":
 		return causeText(d)
 	}
 	return causeText(d) + ": " + d.GetSummary()

@@ -104,6 +104,9 @@ func pushStateText(s *tapedeckv1.PushStatus) string {
 	if s.GetState() == tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED {
 		return "unknown"
 	}
+	if s.GetState() == tapedeckv1.PushState_PUSH_STATE_PAUSED {
+		return "backing off" // "paused" would suggest that an operator has to resume it
+	}
 	return strings.ToLower(strings.TrimPrefix(s.GetState().String(), "PUSH_STATE_"))
 }
 

@@ -18,7 +18,7 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
-	"github.com/tapedeck/tapedeck/core/diagnosis"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -151,7 +151,7 @@ func describeSubscription(p *printer, s *tapedeckv1.GetSubscriptionResponse) err
 			state = x.GetError().GetMessage()
 		} else if s.GetDiagnosis().GetAlarm() && partitionDiagnosis(s.GetDiagnosis(), x) != "" {
 			state = stateAlarm
-		} else if x.GetOldestUnackedAge().AsDuration() >= diagnosis.BehindAfter {
+		} else if x.GetOldestUnackedAge().AsDuration() >= call.RateWindow {
 			state = "behind"
 		}
 		rows = append(rows, []any{x.GetPartition(), x.GetCursor(), x.GetHighWatermark(), x.GetLag(), x.GetLeased(),

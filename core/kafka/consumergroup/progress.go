@@ -13,14 +13,10 @@ import (
 
 // This file measures a group's commits for core/diagnosis. The leader keeps at most one record per partition.
 
-const (
-	// minWindow is the least time that a commit rate covers.
-	minWindow = 30 * time.Second
-	// A consumer that returns after this long starts with no time charged to it. The diagnosis has reported its
-	// absence by then. Shorter absences must not reset anything, or a consumer that crashes at one message again and
-	// again would never count as stuck.
-	memberAbsence, selfAssignedAbsence = time.Minute, model.DefaultStuckAfter
-)
+// A consumer that returns after this long starts with no time charged to it. The diagnosis has reported its
+// absence by then. Shorter absences must not reset anything, or a consumer that crashes at one message again and
+// again would never count as stuck.
+const memberAbsence, selfAssignedAbsence = call.AlarmAfter, call.StuckAfter
 
 // progress is the leader's memory of a group's commits.
 type progress struct {
@@ -53,8 +49,8 @@ type commitSample struct {
 type partitionProgress struct {
 	offset                 int64
 	changedAt, attendedAt  model.Mono
-	samples                [call.LongWindow/minWindow + 1]commitSample // the newest first, at least minWindow apart
-	member                 string                                      // empty unless it is assigned
+	samples                [call.LongWindow / call.RateWindow]commitSample // the newest first, at least call.RateWindow apart
+	member                 string                                          // empty unless it is assigned
 	assigned, selfAssigned bool
 	hasReturned            bool // a consumer has come back since the last commit
 }
@@ -89,17 +85,17 @@ func (p *partitionProgress) commit(now model.Mono, offset int64) bool {
 }
 
 func (p *partitionProgress) needsSample(now model.Mono) bool {
-	return p.samples[0].at == 0 || now.Sub(p.samples[0].at) >= minWindow
+	return p.samples[0].at == 0 || now.Sub(p.samples[0].at) >= call.RateWindow
 }
 
-// advance measures from the newest sample that is at least a window older than end.
-func (p *partitionProgress) advance(end model.Mono, window time.Duration) call.Advance {
+// advance measures from the newest sample that is at least a window older than end, or else from the oldest.
+func (p *partitionProgress) advance(end model.Mono, window time.Duration) (out call.Advance) {
 	for _, s := range p.samples {
-		if s.at != 0 && end.Sub(s.at) >= window {
-			return call.Advance{Window: end.Sub(s.at), Count: uint64(p.offset - s.offset)}
+		if s.at != 0 && end.Sub(s.at) >= call.RateWindow && out.Window < window {
+			out = call.Advance{Window: end.Sub(s.at), Count: uint64(p.offset - s.offset)}
 		}
 	}
-	return call.Advance{}
+	return out
 }
 
 // sample follows a member's commit. The consumers that assign their own partitions count as one, without a name.
@@ -278,7 +274,7 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 		if !record.assigned {
 			facts.UnattendedFor = now.Sub(record.attendedAt)
 		}
-		short := record.advance(lastCommits[record.member], minWindow)
+		short := record.advance(lastCommits[record.member], call.RateWindow)
 		facts.Window, facts.Advanced = short.Window, short.Count
 		facts.Long = record.advance(lastCommits[record.member], call.LongWindow)
 		d.Progress[i] = call.OffsetProgress{TopicID: o.TopicID, Partition: o.Partition, CommitProgress: facts}

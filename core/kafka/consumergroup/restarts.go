@@ -1,8 +1,6 @@
 package consumergroup
 
 import (
-	"time"
-
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -11,8 +9,7 @@ import (
 // but their members stay. Neither does a deploy count, because it replaces members that have run for long.
 
 // restartWindow is the longest life of a member that counts as a crash, and the longest time between two crashes.
-// Kubernetes waits up to five minutes before it restarts a container.
-const restartWindow = 10 * time.Minute
+const restartWindow = call.LongWindow
 
 // restarts is the leader's memory of the members of a group without offsets.
 type restarts struct {

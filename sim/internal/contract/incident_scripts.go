@@ -116,23 +116,31 @@ func healthyConsumers(c *cluster) {
 	in.end(patience)
 }
 
-// stuckMessage has one message that always fails, and no attempt limit that ends that.
+// stuckMessage has one message that always fails, and no attempt limit that ends that. It is an alarm only if it
+// holds up another one.
 func stuckMessage(c *cluster) {
 	in := c.anyIncident(settings{MaxAttempts: random.Pick[uint32](c.rand, 0, 1000), MaxBackoff: time.Second,
 		CircuitBreaker: c.anyToggle()})
 	poison := in.publishOne()
 	in.handler = failOnly(behavior{err: "zip code is missing"}, poison)
+	in.publishOne() // with the same key
 	in.rate = random.Pick(c.rand, 0, 3)
-	// Beside successes, a message that blocks no other and has attempts left is no alarm.
-	if s := &in.settings; s.Mode == model.ModeShared && !s.KeyOrdered && s.MaxAttempts > 0 {
-		in.rate = 0
-	}
-	in.allowed = []diagnosis.Cause{diagnosis.Stuck}
 	in.startConsumers(2)
-	d := in.awaitAlarm(diagnosis.Stuck, incidentStuckAfter+slack)
+	var d diagnosis.Diagnosis
+	await := func(limit time.Duration) { d = in.awaitAlarm(diagnosis.Stuck, limit) }
+	if blocksNoOther := in.settings.Mode == model.ModeShared && !in.settings.KeyOrdered; blocksNoOther {
+		await = func(limit time.Duration) {
+			in.wait(limit)
+			d = in.diagnose()
+			in.require(d.Cause == diagnosis.Retrying || in.isFailingOver(), "the diagnosis is %+v", d)
+		}
+	} else {
+		in.allowed = []diagnosis.Cause{diagnosis.Stuck}
+	}
+	await(incidentStuckAfter + slack)
 	in.require(*d.Message == poison && d.Member != "" && d.LastError == "zip code is missing", "the diagnosis is %+v", d)
 	if in.maybeFailOver() > 0 {
-		in.awaitAlarm(diagnosis.Stuck, slack)
+		await(slack)
 	}
 	in.skip(poison)
 	in.allowed = append(in.allowed, diagnosis.TooSlow)
@@ -234,7 +242,9 @@ func hungHandler(c *cluster) {
 func endlessDelays(c *cluster) {
 	in := c.anyIncident(settings{CircuitBreaker: c.anyToggle()})
 	in.handler = func(call.PartitionOffset) behavior { return behavior{delay: 2 * time.Second} }
-	in.publishOne()
+	for range call.MinMessages {
+		in.publishOne()
+	}
 	in.rate = random.Pick(c.rand, 0, 1)
 	in.startConsumers(2)
 	in.wait(incidentStuckAfter - slack)
@@ -284,9 +294,9 @@ func slowConsumer(c *cluster) {
 	in.handler = func(call.PartitionOffset) behavior { return behavior{takes: time.Second} }
 	in.startConsumers(handlers)
 	in.rate = 5
-	in.wait(diagnosis.BehindAfter - time.Second)
+	in.wait(call.AlarmAfter - time.Second)
 	in.allowed = []diagnosis.Cause{diagnosis.TooSlow, cause}
-	d := in.awaitAlarm(cause, diagnosis.BehindAfter)
+	d := in.awaitAlarm(cause, call.AlarmAfter)
 	in.require(d.Rates.Acks <= 1.1 && d.Rates.Publishes > d.Rates.Acks && d.Rates.Publishes < 6 && d.Rates.CatchUpIn == 0,
 		"the rates are %+v in %s", d.Rates, in.describe())
 	in.handler = succeedQuickly

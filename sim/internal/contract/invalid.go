@@ -28,9 +28,9 @@ func invalidRequests(c *cluster) {
 		for i := range partitions {
 			p := &partitions[i]
 			// These measurements change with time alone.
-			p.Health.IdleFor, p.Health.Running.For, p.Published, p.PublishedKnown = 0, 0, 0, false
-			p.Progress.StoppedFor, p.Progress.JobTime = 0, 0
-			p.RecentPublishes = call.Advance{}
+			p.Health.IdleFor, p.Health.Running.For = 0, 0
+			p.Progress.StoppedFor, p.Progress.JobTime, p.Ready.DueFor = 0, 0, 0
+			p.Progress.Trend, p.RecentPublishes, p.TrendPublishes = call.Advance{}, call.Advance{}, call.Advance{}
 		}
 		return fmt.Sprint(c.must(&call.ListTopics{}), c.must(&call.ListSubscriptions{}), partitions)
 	}

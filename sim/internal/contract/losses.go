@@ -22,7 +22,7 @@ func losses(c *cluster) {
 	c.subscribeExactly("s", random.Pick(c.rand, settings{}, settings{Mode: model.ModeShared},
 		settings{Mode: model.ModeShared, KeyOrdered: true}))
 	c.subscribeExactly("unused", settings{})
-	c.subscribeExactly("filtered", settings{Filter: `attributes.none == "x"`})
+	c.subscribeExactly("filtered", settings{Filter: `!has(attributes.none)`})
 	c.subscribeExactly("seeked", settings{})
 	c.must(&call.Publish{Topic: "t", Messages: unkeyed(c.messages(5))})
 	m := c.member(sub)

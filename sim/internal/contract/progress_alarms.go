@@ -22,9 +22,11 @@ const (
 const (
 	// alarmSlack covers a heartbeat, an ack, and the request for the diagnosis.
 	alarmSlack    = 6 * time.Second
-	outcomeWindow = 2 * time.Minute
-	behindAfter   = 30 * time.Second
-	rateWindow    = 40 * time.Second
+	outcomeWindow = 10 * time.Minute
+	// earlierEnd is the age of the oldest outcomes that count as a minute ago.
+	earlierEnd  = 110 * time.Second
+	behindAfter = time.Minute
+	rateWindow  = 40 * time.Second
 	// fewMessages can fail or be dead-lettered without an alarm.
 	fewMessages = 10
 	// lostPercent is twice the share of dead letters that is an alarm.
@@ -134,6 +136,22 @@ func (m *progressMonitor) oldestAge() (age time.Duration) {
 	return age
 }
 
+// longestWait leaves out the messages that are being retried, unless they are many good ones.
+func (m *progressMonitor) longestWait() (wait time.Duration) {
+	failingGood := 0
+	for msg := range m.Unsettled {
+		if msg.failures == 0 {
+			wait = max(wait, m.cfg.Now()-msg.publishedAt)
+		} else if !msg.IsBad {
+			failingGood++
+		}
+	}
+	if failingGood >= fewMessages {
+		return m.oldestAge()
+	}
+	return wait
+}
+
 // stoppedWork describes work that has stopped for longer than the stated time, if there is any.
 func (m *progressMonitor) stoppedWork() string {
 	now := m.cfg.Now()
@@ -146,7 +164,7 @@ func (m *progressMonitor) stoppedWork() string {
 			return fmt.Sprintf("the call of %v has been running for %v", c.messages[0], rounded(now-c.began))
 		}
 	}
-	stoppedFor := min(m.oldestAge(), now-m.history.advancedAt, m.measuredFor())
+	stoppedFor := min(m.longestWait(), now-m.history.advancedAt, m.measuredFor())
 	if stoppedFor > 2*m.stuckAfter()+alarmSlack {
 		return fmt.Sprintf("messages have waited for %v while none was finished", rounded(stoppedFor))
 	}
@@ -164,9 +182,9 @@ func (m *progressMonitor) lostWork() string {
 	}
 	const step = 10 * time.Second
 	latest := lettersIn(rateWindow-step-alarmSlack, time.Second)
-	earlier := lettersIn(outcomeWindow-step-alarmSlack, time.Minute+step+time.Second)
-	isLasting := isLarge(latest, rateWindow+alarmSlack, 0) && isLarge(earlier, outcomeWindow+alarmSlack, time.Minute-step)
-	isUninterrupted := max(m.healthyFrom, m.pause.to) == 0 || m.measuredFor() > outcomeWindow
+	earlier := lettersIn(earlierEnd-step-alarmSlack, time.Minute+step+time.Second)
+	isLasting := isLarge(latest, rateWindow+alarmSlack, 0) && isLarge(earlier, earlierEnd+alarmSlack, time.Minute-step)
+	isUninterrupted := max(m.healthyFrom, m.pause.to) == 0 || m.measuredFor() > earlierEnd+step
 	if !isLasting || latest+earlier < fewMessages || !isUninterrupted {
 		return ""
 	}

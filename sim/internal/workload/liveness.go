@@ -55,7 +55,8 @@ func (r *Runner) liveness() string {
 			return stuck
 		}
 	}
-	stuck := r.inOrder(r.drainPush, r.drainPubSub, r.drainShare, func() string { return r.drainTails(c) },
+	stuck := r.inOrder(r.endPushOutage, r.drainPush, r.drainPubSub, r.drainShare, r.checkDrainedDiagnoses,
+		func() string { return r.drainTails(c) },
 		func() string { return r.checkFinalLogs(c) }, r.deleteShareGroup, r.awaitBackgroundJobs, r.mendMinority,
 		r.checkLosses, r.awaiting(r.World.Diverging), r.checkIdle, r.checkNoAlarm)
 	if stuck != "" {

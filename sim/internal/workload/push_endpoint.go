@@ -44,6 +44,7 @@ type endpoint struct {
 	messages map[call.PartitionOffset]*postedMessage
 	latest   map[partitionKey]model.Offset // the highest offset posted
 
+	staysDown bool           // after the faults, until endPushOutage
 	throttles *random.Stream // decides on responses with Retry-After
 }
 
@@ -73,15 +74,19 @@ func newEndpoint(r *Runner, sub *model.Subscription) *endpoint {
 	e := &endpoint{run: r, rand: r.World.Stream("push endpoint"), sub: sub,
 		throttles: r.World.Stream("push throttling"),
 		messages:  map[call.PartitionOffset]*postedMessage{}, latest: map[partitionKey]model.Offset{}}
+	e.staysDown = r.World.Stream("push outage").IntN(4) == 0
 	e.latency = random.Pick(e.rand, time.Millisecond, 10*time.Millisecond, 60*time.Millisecond)
 	r.World.Loop.After(e.rand.Between(0, time.Second), e.changeMode)
 	return e
 }
 
 func (e *endpoint) changeMode() {
-	if e.mode != endpointUp || e.run.healed {
+	switch {
+	case e.run.healed && e.staysDown:
+		e.mode = endpointRefuses
+	case e.run.healed || e.mode != endpointUp:
 		e.mode = endpointUp
-	} else {
+	default:
 		e.mode = random.Pick(e.rand, endpointRefuses, endpointOverloaded, endpointHangs)
 	}
 	if !e.run.healed {

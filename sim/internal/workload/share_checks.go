@@ -225,7 +225,7 @@ func (c *shareChecker) checkDescription(d *call.GetSubscriptionResult, least uin
 	}
 	w, count, found := c.group.run.World, d.Description.Health.Discards.Count, diagnosis.Of(d)
 	isDropping := count > 0 && d.Subscription.Settings.DeadLetterTopic == ""
-	isRecent := w.Loop.Now < diagnosis.DiscardAlarm/2 && !w.UnsupportedClocks
+	isRecent := w.Loop.Now < call.LongWindow/2 && !w.UnsupportedClocks
 	switch {
 	case count < least:
 		c.violate(shareDiagnosed, "the count of discards fell from %d to %d", least, count)

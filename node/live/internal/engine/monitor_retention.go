@@ -14,7 +14,8 @@ import (
 func RetentionUsed(topic model.TopicSettings, partitions []call.SubscriptionPartition, now time.Time) (used float64) {
 	for i := range partitions {
 		p := &partitions[i]
-		if p.Lag > 0 {
+		isUnwanted := p.Ready.IsUnmatched && p.Ready.Retrying == 0
+		if p.Lag > 0 && !isUnwanted {
 			stored := p.KnownGaps().Count(p.LogStart, p.HighWatermark)
 			used = max(used, usedBy(topic, p.OldestTime, float64(p.Bytes)*float64(p.Lag)/float64(stored), now))
 		}

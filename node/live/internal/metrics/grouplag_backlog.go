@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -19,7 +18,7 @@ const measureTimeout = 2 * time.Second
 
 // startGrace is the time that a consumer gets to find its position in a partition without an offset. With
 // auto.offset.reset=latest, it rightly never commits what was published before.
-const startGrace = 10 * time.Second
+const startGrace = call.NoticeAfter
 
 // MeasureGroups sets the Backlog of each located partition in which messages wait, and locates the unassigned
 // partitions. What cannot be looked up stays unknown.
@@ -45,7 +44,8 @@ func MeasureGroups(ctx context.Context, submit SubmitFunc, groups []*call.GroupD
 	windows := lookups{}
 	for _, g := range groups {
 		for p, period := range diagnosis.PublishPeriods(g) {
-			countPublished(windows, p, period)
+			countPublished(windows, p, period.End, period.Recent, &p.Backlog.RecentPublishes)
+			countPublished(windows, p, period.End, p.Progress.Long.Window, &p.Backlog.TrendPublishes)
 		}
 	}
 	windows.run(ctx, submit)
@@ -78,14 +78,12 @@ func tierLookups(groups []*call.GroupDescription) lookups {
 	return l
 }
 
-func countPublished(l lookups, p *call.GroupPartition, period diagnosis.Period) {
+func countPublished(l lookups, p *call.GroupPartition, end model.Wall, window time.Duration, out *call.Advance) {
 	var from *call.Located
-	l.add(p, atTime(period.End-model.Wall(period.Length)), func(found *call.Located) { from = found })
-	l.add(p, atTime(period.End), func(to *call.Located) {
+	l.add(p, atTime(end-model.Wall(window)), func(found *call.Located) { from = found })
+	l.add(p, atTime(end), func(to *call.Located) {
 		if from != nil {
-			count := float64(p.Gaps.Count(from.Offset, to.Offset))
-			p.Backlog.Published = uint64(math.Round(count * p.Progress.Window.Seconds() / period.Length.Seconds()))
-			p.Backlog.PublishedKnown = true
+			*out = call.Advance{Window: window, Count: p.Gaps.Count(from.Offset, to.Offset)}
 		}
 	})
 }

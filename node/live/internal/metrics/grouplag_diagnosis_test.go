@@ -34,6 +34,7 @@ type rig struct {
 	t       *testing.T
 	client  *client.Client
 	connect func(token string) *client.Client
+	process *memnet.Process
 	backend live.Backend
 	caller  func() context.Context // of the backend's calls
 	host    string                 // of new members
@@ -57,7 +58,7 @@ func withConfig(t *testing.T, configure func(*live.Config), test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		process := memnet.New(func() time.Duration { return 0 }).Process("127.0.0.1")
 		t.Cleanup(process.Kill)
-		r := &rig{t: t, caller: t.Context, member: nonmember(), host: "/10.0.0.7"}
+		r := &rig{t: t, process: process, caller: t.Context, member: nonmember(), host: "/10.0.0.7"}
 		livetest.StartWith(t, 1, livetest.Options{Configure: func(cfg *live.Config) {
 			cfg.Peers[0].Address = nodeAddress
 			cfg.Listener = process.Listen("1")

@@ -46,7 +46,7 @@ func TestPubSubBacksOffWithoutARetryPolicy(t *testing.T) {
 		}
 		time.Sleep(65 * time.Second)
 		for range 12 { // also between two requests, when the worker makes no pulls
-			in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_STUCK, tapedeckv1.PushState_PUSH_STATE_PAUSED)
+			in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_RETRYING, tapedeckv1.PushState_PUSH_STATE_PAUSED)
 			in.watch(5 * time.Second)
 		}
 		if posts, _ := in.watch(2 * time.Minute); len(posts) != 2 {

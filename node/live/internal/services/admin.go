@@ -147,6 +147,7 @@ func (n admin) GetSubscription(
 	n.describeRefusals(ctx, r, out)
 	n.describePush(ctx, r, out)
 	out.DeadLetterBacklog = n.deadLetterBacklog(ctx, &r.Subscription)
+	mentionDeadLetters(out)
 	return out, nil
 }
 

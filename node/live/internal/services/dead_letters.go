@@ -8,6 +8,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -65,4 +66,16 @@ func (d *Dispatcher) deadLetterBacklog(ctx context.Context, s *model.Subscriptio
 	backlog := result.(*call.GetRedriveResult).Backlog
 	backlog.AtMost = backlog.AtMost || backlog.Sources > 1
 	return fromBacklog(&backlog)
+}
+
+// mentionDeadLetters adds a subscription's waiting dead letters to its diagnosis.
+func mentionDeadLetters(s *tapedeckv1.GetSubscriptionResponse) {
+	backlog := s.GetDeadLetterBacklog()
+	letters := diagnosis.DeadLetters{Topic: s.GetDeadLetterTopic(), Waiting: backlog.GetWaiting(),
+		AtMost: backlog.GetAtMost()}
+	if letters.AtMost && s.DeadLetters != nil { // the others may be another subscription's
+		letters.Waiting = min(letters.Waiting, s.GetDeadLetters())
+	}
+	d := s.GetDiagnosis()
+	d.Summary, d.Advice = letters.Amend(d.GetSummary(), d.GetAdvice())
 }

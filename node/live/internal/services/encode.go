@@ -424,7 +424,7 @@ func (d *Dispatcher) fromGetSubscription(
 			age := max(0, now.Sub(time.Unix(0, int64(p.OldestTime))))
 			sp.OldestUnackedAge = durationpb.New(age)
 			sp.RetentionLeft = durationpb.New(max(0, keep.time-age))
-			if left, isSooner := keep.leftBySize(p, age, r.Description.Health.Window); isSooner {
+			if left, isSooner := keep.leftBySize(p, age); isSooner {
 				sp.SizeRetentionLeft = durationpb.New(left)
 			}
 			if age >= out.GetOldestUnackedAge().AsDuration() {

@@ -100,6 +100,7 @@ func (d *Dispatcher) describePush(
 		status.NextProbeTime = nil
 	case isDelivering && hasBacklog && health.Breaker.State == call.BreakerOpen:
 		status.State = tapedeckv1.PushState_PUSH_STATE_PAUSED
+		status.Reason = "the circuit breaker is open"
 	}
 	out.PushStatus = status
 }

@@ -21,8 +21,7 @@ func retentionOfTopic(t *model.Topic) retentionLimits {
 }
 
 // leftBySize estimates when a backlog of some age reaches the size limit, if that comes before the time limit.
-// window is the time that p.Published covers.
-func (r retentionLimits) leftBySize(p *call.SubscriptionPartition, age, window time.Duration,
+func (r retentionLimits) leftBySize(p *call.SubscriptionPartition, age time.Duration,
 ) (left time.Duration, isSooner bool) {
 	stored := p.KnownGaps().Count(p.LogStart, p.HighWatermark)
 	if r.bytes == 0 || p.Lag == 0 || p.Bytes == 0 || stored == 0 {
@@ -33,8 +32,8 @@ func (r retentionLimits) leftBySize(p *call.SubscriptionPartition, age, window t
 
 	// The average rate covers producers that pause between batches, and the recent one a new burst.
 	perSecond := float64(p.Lag) / max(age, time.Second).Seconds()
-	if p.PublishedKnown && window > 0 {
-		perSecond = max(perSecond, float64(p.Published)/window.Seconds())
+	if recent := p.RecentPublishes; recent.Window > 0 {
+		perSecond = max(perSecond, float64(recent.Count)/recent.Window.Seconds())
 	}
 	seconds := room / perSecond
 	if seconds >= (r.time - age).Seconds() {

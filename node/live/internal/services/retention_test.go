@@ -25,8 +25,8 @@ func TestTheSizeLimitShortensTheRetentionThatIsLeft(t *testing.T) {
 	} {
 		// One message of 100 bytes a second has waited for up to an hour.
 		r := &call.GetSubscriptionResult{Partitions: []call.SubscriptionPartition{{HighWatermark: 4000, Bytes: 400_000,
-			Lag: 3600, OldestTime: model.Wall(now.Add(-time.Hour).UnixNano()), Published: c.published, PublishedKnown: true}}}
-		r.Description.Health.Window = 30 * time.Second
+			Lag: 3600, OldestTime: model.Wall(now.Add(-time.Hour).UnixNano()),
+			RecentPublishes: call.Advance{Window: 30 * time.Second, Count: c.published}}}}
 		got := time.Duration(none)
 		described := new(Dispatcher).fromGetSubscription(r, c.keep, now)
 		if left := described.GetPartitions()[0].GetSizeRetentionLeft(); left != nil {

@@ -25,6 +25,8 @@ func (r *rate) add(a call.Advance) {
 // margin is the rate of one message, which chance can put inside or outside the window.
 func (r rate) margin() float64 { return 1 / r.window.Seconds() }
 
+func (r rate) exceeds(perSecond float64) bool { return r.window > 0 && r.perSecond-r.margin() > perSecond }
+
 // flow describes the partitions that are behind.
 type flow struct {
 	partitions int
@@ -63,12 +65,11 @@ func (f *flow) keepsGrowing() bool {
 	if f.queuedFor < call.AlarmAfter || f.backlog < call.MinMessages {
 		return false
 	}
-	growth := (f.published.perSecond - f.handled.perSecond) * f.handled.window.Seconds()
+	growsFast := (f.published.perSecond-f.handled.perSecond)*f.handled.window.Seconds() >= call.MinMessages
 	// Only the long window shows a small deficit. But it may also contain a burst that the consumers are working off.
-	if isSteady := 2*f.published.perSecond*f.age.Seconds() >= float64(f.backlog); isSteady {
-		growth = max(growth, (f.longPublished.perSecond-f.longHandled.perSecond)*f.longHandled.window.Seconds())
-	}
-	return growth >= call.MinMessages && f.published.perSecond-f.published.margin() > f.handledPerSecond()
+	isSteady := 2*f.published.perSecond*f.age.Seconds() >= float64(f.backlog)
+	growsSlowly := isSteady && f.longPublished.exceeds(f.longHandled.perSecond)
+	return (growsFast || growsSlowly) && f.published.exceeds(f.handledPerSecond())
 }
 
 // describe returns TooSlow or Behind, or nil if no partition is behind. verb is what consumers do, such as "acked".

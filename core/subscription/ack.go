@@ -28,7 +28,7 @@ func (m *Machine) serveAck(h group.Host, w *wait, st *state.Subscription, ls *le
 			result.Err = m.delivery(st).checkDelivered(want, ends)
 		}
 		if result.Err == nil {
-			m.scope(st).observeAck(h, want)
+			m.scope(st).observeAck(h, req.Member, want)
 			w.items, w.places = append(w.items, want.AckItem), append(w.places, len(w.results))
 		}
 		w.results = append(w.results, result)

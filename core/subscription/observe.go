@@ -37,7 +37,7 @@ func (s scope) observe(h group.Host) {
 }
 
 // observeAck takes an item of an ack that is about to be proposed.
-func (s scope) observeAck(h group.Host, asked want) {
+func (s scope) observeAck(h group.Host, member model.MemberID, asked want) {
 	item := asked.AckItem
 	part := s.st.Partition(item.Partition)
 	if item.Void || !part.AcksAnything(item) {
@@ -54,7 +54,11 @@ func (s scope) observeAck(h group.Host, asked want) {
 	}
 	lease := d.leaseOf(last)
 	s.ls.health.Settled(h.Now(), lease)
-	s.countSuccesses(h.Now(), s.holderOf(lease), item)
+	holder := s.holderOf(lease)
+	if holder == nil { // a detached lease counts for the caller, as in observeNack
+		holder = s.ls.sessions[member]
+	}
+	s.countSuccesses(h.Now(), holder, item)
 	if lease.Holder != 0 {
 		d.acked(h.Now(), last)
 		s.noteSuccess(h, last, lease)

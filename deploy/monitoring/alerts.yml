@@ -250,15 +250,15 @@ groups:
         annotations:
           summary: "Retention has deleted messages that {{ $labels.subscription }}{{ $labels.group }} had not handled"
           runbook: docs/operations/runbook.md#tapedeckmessageslost
-      # The next five rules leave out the subscriptions that hold Pub/Sub snapshots and the progress of redrives.
+      # The next five rules leave out the subscriptions that hold Pub/Sub snapshots.
       # They outlast a coordinator failover, after which the metrics come from another node and some timers restart.
       - alert: TapedeckSubscriptionStuck
         # To a new coordinator, a hung handler that its client does not report is only "running" until stuck-after has passed again.
         expr: >-
           max by (job, subscription) (
-            tapedeck_subscription_alarm{cause=~"stuck|hung|delayed|unknown", subscription!~".*/(_snapshot[.].*|redrive)"} == 1
+            tapedeck_subscription_alarm{cause=~"stuck|hung|delayed|unknown", subscription!~".*/_snapshot[.].*"} == 1
             or (
-              tapedeck_subscription_diagnosis{cause="running", subscription!~".*/(_snapshot[.].*|redrive)"}
+              tapedeck_subscription_diagnosis{cause="running", subscription!~".*/_snapshot[.].*"}
               and on (job, subscription) max_over_time(tapedeck_subscription_alarm{cause="hung"}[10m]) == 1
               and on (job) increase(tapedeck_elections_total{kind="coordinator"}[10m]) > 0
             )
@@ -270,7 +270,7 @@ groups:
           summary: "Work in {{ $labels.subscription }} has stopped"
           runbook: docs/operations/runbook.md#tapedecksubscriptionstuck
       - alert: TapedeckSubscriptionFailing
-        expr: max by (job, subscription) (tapedeck_subscription_alarm{cause="failing", subscription!~".*/(_snapshot[.].*|redrive)"}) == 1
+        expr: max by (job, subscription) (tapedeck_subscription_alarm{cause="failing", subscription!~".*/_snapshot[.].*"}) == 1
         for: 1m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -279,10 +279,11 @@ groups:
           runbook: docs/operations/runbook.md#tapedecksubscriptionfailing
       - alert: TapedeckSubscriptionFallingBehind
         # The range also bridges gaps while the alert is pending, so the condition must last about five minutes.
+        # Older clients have left subscriptions named redrive, which hold their progress and have no consumer.
         expr: >-
           max by (job, subscription) (max_over_time(
-            tapedeck_subscription_alarm{cause=~"too_slow|limit|no_consumer|blocked|behind|retrying|running", subscription!~".*/(_snapshot[.].*|redrive)"}[2m]
-          )) == 1
+            tapedeck_subscription_alarm{cause=~"too_slow|limit|no_consumer|blocked|behind|retrying|running", subscription!~".*/_snapshot[.].*"}[2m]
+          ) unless max_over_time(tapedeck_subscription_alarm{cause="no_consumer", subscription=~".*/redrive"}[2m])) == 1
         for: 7m
         labels: {severity: warning}
         annotations:
@@ -293,7 +294,7 @@ groups:
         # It stays silent about the dead letters of an incident that TapedeckSubscriptionFailing reports.
         expr: >-
           increase(
-            max by (job, subscription) (tapedeck_subscription_dead_letters_total{subscription!~".*/(_snapshot[.].*|redrive)"})[10m:15s]
+            max by (job, subscription) (tapedeck_subscription_dead_letters_total{subscription!~".*/_snapshot[.].*"})[10m:15s]
           ) > 0
           unless max by (job, subscription) (max_over_time(ALERTS{alertname="TapedeckSubscriptionFailing", alertstate="firing"}[10m]))
         labels: {severity: warning}
@@ -310,7 +311,7 @@ groups:
           summary: "{{ $labels.subscription }} has dropped messages in the last ten minutes"
           runbook: docs/operations/runbook.md#tapedeckmessagesdiscarded
       - alert: TapedeckSubscriptionPausedLong
-        expr: max by (job, subscription) (tapedeck_subscription_alarm{cause="paused", subscription!~".*/(_snapshot[.].*|redrive)"}) == 1
+        expr: max by (job, subscription) (tapedeck_subscription_alarm{cause="paused", subscription!~".*/_snapshot[.].*"}) == 1
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:

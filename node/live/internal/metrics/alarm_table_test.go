@@ -57,7 +57,7 @@ func healthyWorkloads() []workload {
 		{name: "4-minute jobs", traffic: every(10, 1), handlers: 30, handler: takes(4 * minute)},
 		{name: "20-minute jobs, declared", settings: stuckAfter(30 * minute), traffic: every(1500, 1),
 			handler: takes(20 * minute)},
-		{name: "a burst of long jobs drains", traffic: plus(every(60, 1), during(3600, 361, every(360, 20))),
+		{name: "a burst of long jobs drains", traffic: plus(every(60, 1), burstAt(360, 20)),
 			handler: takes(45 * second)},
 		{name: "a 4-minute job holds up its partition", settings: ordered, traffic: every(4, 1),
 			handler: when(func(j job) bool { return j.number%200 == 50 }, result{takes: 4 * minute}, result{takes: second})},
@@ -158,6 +158,10 @@ func every(seconds, count int) func(int) int {
 		}
 		return 0
 	}
+}
+
+func burstAt(second, count int) func(int) int {
+	return func(at int) int { return once(count)(at - second) }
 }
 
 // during has traffic only in the first seconds of each period.

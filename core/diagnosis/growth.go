@@ -25,7 +25,9 @@ func (r *rate) add(a call.Advance) {
 // margin is the rate of one message, which chance can put inside or outside the window.
 func (r rate) margin() float64 { return 1 / r.window.Seconds() }
 
-func (r rate) exceeds(perSecond float64) bool { return r.window > 0 && r.perSecond-r.margin() > perSecond }
+func (r rate) exceeds(perSecond float64) bool {
+	return r.window > 0 && r.perSecond-r.margin() > perSecond
+}
 
 // flow describes the partitions that are behind.
 type flow struct {

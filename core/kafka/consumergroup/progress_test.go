@@ -34,7 +34,7 @@ func TestProgressStartsAnewAfterARewindButNotAfterAFailover(t *testing.T) {
 		r.pass(40 * time.Second)
 	}
 	r.progressIs(call.CommitProgress{UnchangedFor: 80 * time.Second, UnattendedFor: 40 * time.Second,
-		Window: 40 * time.Second, Advanced: 100})
+		Window: 40 * time.Second, Advanced: 100, Long: call.Advance{Window: 40 * time.Second, Count: 100}})
 	r.commitAlone(50, false)
 	r.progressIs(call.CommitProgress{})
 

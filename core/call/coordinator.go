@@ -221,7 +221,7 @@ type MemberState struct {
 	IdleFor    int64 // nanoseconds since it was last heard of
 	Partitions []model.Partition
 	Leased     uint64        // messages that are out with it
-	StalledFor time.Duration // it has held others up for so long; 0: it has not
+	StalledFor time.Duration // only 0.7.0 sets it, and nothing reads it
 	Client     ClientInfo    // of its latest pull; it needs cluster version 6
 
 	Health MemberHealth // it needs cluster version 7

@@ -15,8 +15,7 @@ func (s *subject) flow() (f flow) {
 	if s.isUnattended() || s.isWaitingToPush() {
 		return f
 	}
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
+	for _, p := range s.withBacklog {
 		waited := s.waited(p)
 		// Otherwise the backlog is only the running jobs, whose number follows the traffic.
 		queuedFor := waited - min(max(p.Progress.JobTime, s.heldFor(p)), s.stuckAfter)
@@ -53,8 +52,8 @@ func (s *subject) behind() *Diagnosis {
 	}
 	d.Advice = s.speedAdvice(f.partitions)
 	var returned uint64
-	for i := range s.Partitions {
-		returned += s.Partitions[i].Health.Returned
+	for _, p := range s.withBacklog {
+		returned += p.Health.Returned
 	}
 	if float64(returned) > d.Rates.Acks*s.health.Window.Seconds() {
 		d.Summary += fmt.Sprintf(" %d deliveries failed in the last %s.", returned, formatDuration(s.health.Window))

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -144,8 +145,9 @@ type subject struct {
 	backlog, leased uint64
 	retries         uint64 // messages that have come back
 
-	members  map[model.MemberID]*call.MemberState
-	reported map[model.Partition]handlerCall
+	withBacklog []*call.SubscriptionPartition
+	members     map[model.MemberID]*call.MemberState
+	reported    map[model.Partition]handlerCall
 	// nothingAdvancedFor is the time since the last progress in any partition.
 	nothingAdvancedFor time.Duration
 
@@ -158,6 +160,9 @@ func newSubject(r *call.GetSubscriptionResult) *subject {
 	s.limits = limits{stuckAfter: cmp.Or(s.settings.StuckAfter, call.StuckAfter), maxWait: s.settings.MaxBacklogWait}
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
+		if backlogOf(p) > 0 {
+			s.withBacklog = append(s.withBacklog, p)
+		}
 		s.backlog += backlogOf(p)
 		s.leased += p.Leased
 		s.retries += p.Ready.Retrying
@@ -193,18 +198,12 @@ func (s *subject) waited(p *call.SubscriptionPartition) time.Duration {
 	return p.Waited(s.health.Now)
 }
 
-// worst returns the partition with the longest positive duration, and how many have one of at least atLeast.
-func (s *subject) worst(atLeast time.Duration, of func(*call.SubscriptionPartition) time.Duration) (
-	worst *call.SubscriptionPartition, count int,
-) {
+// worstOf returns the partition with the longest positive duration, and how many have one of at least atLeast.
+func worstOf[P any](all iter.Seq[*P], atLeast time.Duration, of func(*P) time.Duration) (worst *P, count int) {
 	var longest time.Duration
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
+	for p := range all {
 		d := of(p)
-		if backlogOf(p) == 0 || d <= 0 {
-			continue
-		}
-		if d >= atLeast {
+		if d > 0 && d >= atLeast {
 			count++
 		}
 		if d > longest {
@@ -212,6 +211,13 @@ func (s *subject) worst(atLeast time.Duration, of func(*call.SubscriptionPartiti
 		}
 	}
 	return worst, count
+}
+
+// worst is worstOf the partitions that have a backlog.
+func (s *subject) worst(atLeast time.Duration, of func(*call.SubscriptionPartition) time.Duration) (
+	*call.SubscriptionPartition, int,
+) {
+	return worstOf(slices.Values(s.withBacklog), atLeast, of)
 }
 
 func (s *subject) isShared() bool             { return s.settings.Mode == model.ModeShared }

@@ -136,10 +136,7 @@ func (s *subject) nothingSucceeds() bool {
 	if run.Unavailable {
 		return isLasting && s.backlog > 0
 	}
-	hasFailed := slices.ContainsFunc(s.Partitions, func(p call.SubscriptionPartition) bool {
-		return p.Lag > 0 && p.Health.Failed.Present
-	})
-	return isLasting && run.Messages >= call.Repeated && (run.LastAgo < call.LongWindow || hasFailed)
+	return isLasting && run.Messages >= call.Repeated && (run.LastAgo < call.LongWindow || s.firstFailed() != nil)
 }
 
 // hasOpenBreaker reports whether the circuit breaker is open. Without any message, nothing could close it, so that
@@ -199,13 +196,20 @@ func (s *subject) describeOpenBreaker(d *Diagnosis) {
 		"with the first success, and `tapedeck subscription pause %s --for 10m` stops the retries meanwhile. If the "+
 		"messages are bad, let them become dead letters with `tapedeck subscription update %s --circuit-breaker=false`, "+
 		"and turn it on again afterwards.", consumer, s.ref, s.ref)
-	for i := range s.Partitions {
-		if p := &s.Partitions[i]; p.Lag > 0 && p.Health.Failed.Present {
-			d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
-			d.Attempts = p.Health.Failed.Attempts
-			return
+	if p := s.firstFailed(); p != nil {
+		d.Message = &call.PartitionOffset{Partition: p.Partition, Offset: p.Health.Failed.Offset}
+		d.Attempts = p.Health.Failed.Attempts
+	}
+}
+
+// firstFailed returns the first partition that has a failed message, or nil.
+func (s *subject) firstFailed() *call.SubscriptionPartition {
+	for _, p := range s.withBacklog {
+		if p.Health.Failed.Present {
+			return p
 		}
 	}
+	return nil
 }
 
 // failingLately remarks on failures that have not lasted long enough.

@@ -145,21 +145,8 @@ func (g group) age(p *call.GroupPartition) time.Duration {
 	return max(1, time.Duration(g.Health.Now-p.Backlog.OldestTime))
 }
 
-// worst returns the partition with the longest positive duration, and how many have one of at least atLeast.
-func (g group) worst(atLeast time.Duration, of func(*call.GroupPartition) time.Duration) (
-	worst *call.GroupPartition, count int,
-) {
-	var longest time.Duration
-	for p := range GroupPartitions(g.GroupDescription) {
-		d := of(p)
-		if d >= atLeast {
-			count++
-		}
-		if d > longest {
-			worst, longest = p, d
-		}
-	}
-	return worst, count
+func (g group) worst(atLeast time.Duration, of func(*call.GroupPartition) time.Duration) (*call.GroupPartition, int) {
+	return worstOf(GroupPartitions(g.GroupDescription), atLeast, of)
 }
 
 // patience returns how long a partition's consumer may be absent. One that assigns its own partitions shows only
@@ -468,14 +455,7 @@ func (g group) unmeasured() *Diagnosis {
 	return nil
 }
 
-func (g group) unknown() *Diagnosis {
-	if g.lag() == 0 {
-		return nil
-	}
-	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + formatMessages(g.lag()) + "; the coordinator has reported no details.",
-		Advice:  adviceWithoutHealth}
-}
+func (g group) unknown() *Diagnosis { return withoutHealth(g.lag(), false) }
 
 func (g group) ok() *Diagnosis {
 	d := &Diagnosis{Cause: OK, Summary: "The consumers are keeping up."}

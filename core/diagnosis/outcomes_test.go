@@ -185,7 +185,7 @@ func TestTheReportedMessageHangs(t *testing.T) {
 
 func TestMembersFollowTheDiagnosis(t *testing.T) {
 	s := newSample()
-	s.Description.Members[0].StalledFor = time.Minute // a long job
+	s.runs(time.Minute) // a long job
 	if found := OfMembers(&s.GetSubscriptionResult); len(found) > 0 {
 		t.Errorf("a healthy member: %v", found)
 	}

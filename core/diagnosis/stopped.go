@@ -16,9 +16,6 @@ const aloneFrom = 5
 
 // queue describes a partition. A message in its backoff is not waiting, but those that it holds up are.
 func (s *subject) queue(p *call.SubscriptionPartition) queue {
-	if backlogOf(p) == 0 {
-		return queue{}
-	}
 	q := queue{waited: s.waited(p), stoppedFor: sinceProgress(p), runningFor: s.heldFor(p),
 		awaitsTurn: s.nothingAdvancedFor < s.stuckAfter, isBusy: s.leased > 0}
 	if s.isAbandoned() {
@@ -53,13 +50,13 @@ func (s *subject) queue(p *call.SubscriptionPartition) queue {
 	return q
 }
 
-func (s *subject) stopped() *Diagnosis { return s.stoppedIn(s.Partitions) }
+func (s *subject) stopped() *Diagnosis { return s.stoppedIn(s.withBacklog...) }
 
 // stoppedIn explains the most overdue of some partitions.
-func (s *subject) stoppedIn(partitions []call.SubscriptionPartition) *Diagnosis {
+func (s *subject) stoppedIn(partitions ...*call.SubscriptionPartition) *Diagnosis {
 	var f finding[*call.SubscriptionPartition]
-	for i := range partitions {
-		f.add(s.limits, &partitions[i], s.queue(&partitions[i]))
+	for _, p := range partitions {
+		f.add(s.limits, p, s.queue(p))
 	}
 	switch f.symptom {
 	case onTime:
@@ -80,10 +77,10 @@ func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis 
 		return nil
 	}
 	found := map[model.Partition]*Diagnosis{}
-	for i := range s.Partitions {
-		if d := s.stoppedIn(s.Partitions[i : i+1]); d != nil {
+	for _, p := range s.withBacklog {
+		if d := s.stoppedIn(p); d != nil {
 			d.Alarm = true
-			found[s.Partitions[i].Partition] = d
+			found[p.Partition] = d
 		}
 	}
 	return found

@@ -245,17 +245,16 @@ var limitAdvice = map[string]string{
 	"isolation":         "Messages go out one at a time after a crash or an expired lease. That ends by itself.",
 }
 
-// adviceWithoutHealth is for a coordinator of release 0.7.0, which reports no health while its catalog lags.
-const adviceWithoutHealth = "Ask again when its node has caught up with the cluster."
-
-func (s *subject) unknown() *Diagnosis {
-	if s.backlog == 0 {
+// withoutHealth is for a coordinator of release 0.7.0, which reports no health while its catalog lags.
+func withoutHealth(lag uint64, atMost bool) *Diagnosis {
+	if lag == 0 {
 		return nil
 	}
-	return &Diagnosis{Cause: Unknown,
-		Summary: "The lag is " + s.formatBacklog(s.backlog) + "; the coordinator has reported no details.",
-		Advice:  adviceWithoutHealth}
+	return &Diagnosis{Cause: Unknown, Advice: "Ask again when its node has caught up with the cluster.",
+		Summary: "The lag is " + formatBound(lag, atMost) + "; the coordinator has reported no details."}
 }
+
+func (s *subject) unknown() *Diagnosis { return withoutHealth(s.backlog, s.MayOvercount) }
 
 func (s *subject) ok() *Diagnosis {
 	d := &Diagnosis{Cause: OK, Summary: "The consumers are keeping up."}

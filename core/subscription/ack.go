@@ -19,7 +19,7 @@ func (m *Machine) serveAck(h group.Host, w *wait, st *state.Subscription, ls *le
 		m.finish(h, w, nil, model.Invalid("up_to", "must name at least one partition to acknowledge"))
 		return
 	}
-	ls.moved(req.Member, h.Now())
+	ls.renew(req.Member, h.Now())
 	w.results, w.items, w.places = nil, nil, nil
 	ends := endsOf(req.Ends)
 	for _, want := range wantsOf(st, req) {
@@ -164,7 +164,7 @@ func (m *Machine) serveNack(
 		m.finish(h, w, nil, model.Invalid("delay", "is %v; at most %v is allowed", req.Delay, call.MaxBackoff))
 		return
 	}
-	ls.moved(req.Member, h.Now())
+	ls.renew(req.Member, h.Now())
 	m.scope(st).observeNack(h, w, req)
 	m.delivery(st).nack(h, w, req)
 }

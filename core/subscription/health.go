@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -13,36 +12,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription/state"
 )
-
-// progress is when a member last did what a healthy one does.
-type progress struct {
-	pulled model.Mono
-	acked  model.Mono // or gave back; or was given something when it held nothing
-}
-
-// moved notes that a member acked something, or gave it back.
-func (ls *leadSubscription) moved(m model.MemberID, now model.Mono) {
-	if s := ls.sessions[m]; s != nil {
-		s.heard, s.acked = now, now
-	}
-}
-
-// stalledFor says for how long a member that lives has held others up: it holds
-// messages and acks none, or has partitions and does not pull. Up to an ack deadline
-// that is its right, and 0.
-func (s *session) stalledFor(status memberStatus, now model.Mono, ack time.Duration) time.Duration {
-	since := now
-	switch {
-	case status.leased > 0:
-		since = s.acked
-	case len(status.partitions) > 0:
-		since = s.pulled
-	}
-	if d := now.Sub(since); d > ack {
-		return d
-	}
-	return 0
-}
 
 func (m *Machine) finishDescribe(h group.Host, w *wait, st *state.Subscription, ls *leadSubscription) {
 	t := m.terms(h, st.ID())
@@ -56,7 +25,7 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *state.Subscription, 
 		member := call.MemberState{ID: mb.ID(), Static: mb.Static(), Partitions: slices.Clone(status.partitions),
 			Leased: status.leased}
 		if s := ls.sessions[mb.ID()]; s != nil {
-			member.IdleFor, member.StalledFor = int64(h.Now().Sub(s.heard)), s.stalledFor(status, h.Now(), t.ack)
+			member.IdleFor = int64(h.Now().Sub(s.heard))
 		}
 		resp.Members = append(resp.Members, member)
 	}

@@ -22,50 +22,6 @@ func (b *bench) live(m model.MemberID, d time.Duration) {
 	}
 }
 
-func TestAStalledMemberIsTold(t *testing.T) {
-	for _, mode := range []model.Mode{model.ModeOrdered, model.ModeShared} {
-		b := newBench(t, 1)
-		b.settings = model.SubscriptionSettings{Mode: mode, AckDeadline: 10 * time.Second}
-		b.Cat.DeleteSubscription(ref)
-		b.create()
-		stalled := func() time.Duration { return b.describe().Members[0].StalledFor }
-		b.grant("a", 0)
-		b.live("a", 9*time.Second)
-		if stalled() != 0 {
-			t.Fatalf("mode %d: stalled at once", mode)
-		}
-		g := b.grant("a", 0)
-		d := b.deliver("a", g.Generation, 0, span(0, 0, 4))
-		if got := b.describe(); got.Members[0].Leased != 4 {
-			t.Fatalf("mode %d: %+v", mode, got)
-		}
-		// It asks for more time, again and again, and acks nothing.
-		extend := &call.ExtendLeases{Target: target(), Member: "a", Generation: d.Generation,
-			Offsets: []call.PartitionOffset{{Offset: 0}, {Offset: 1}, {Offset: 2}, {Offset: 3}}}
-		if mode == model.ModeShared {
-			extend.Deliveries = []uint64{d.Delivery, d.Delivery, d.Delivery, d.Delivery}
-		}
-		for range 3 {
-			b.live("a", 5*time.Second)
-			must[*call.Acked](b, extend)
-		}
-		if got := stalled(); got < 14*time.Second || got > 17*time.Second {
-			t.Fatalf("mode %d: stalled for %v", mode, got)
-		}
-		must[*call.Acked](b, &call.AckCursors{Target: target(), Member: "a", Generation: d.Generation,
-			Offsets: []call.PartitionOffset{{Offset: 0}}})
-		if stalled() != 0 {
-			t.Fatalf("mode %d: stalled after an ack", mode)
-		}
-		// What it neither acks nor extends comes back; in mode ordered it still has the partition.
-		b.live("a", 30*time.Second)
-		got := b.describe()
-		if stalls := got.Members[0].StalledFor > 0; stalls != (mode == model.ModeOrdered) || got.Cursors[0].Returned == 0 {
-			t.Fatalf("mode %d: %+v", mode, got)
-		}
-	}
-}
-
 func TestRedeliveriesAreCountedOverSeeks(t *testing.T) {
 	b := newBench(t, 1)
 	for range 3 {

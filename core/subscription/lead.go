@@ -94,7 +94,6 @@ type session struct {
 	drain     *drain          // nil unless the member is stopping
 	work      memberWork
 	record    memberRecord
-	progress
 }
 
 // end returns when the session times out.
@@ -139,7 +138,7 @@ func (ls *leadSubscription) syncSessions(st *state.Subscription, now model.Mono)
 	for _, mb := range st.Members() {
 		s := ls.sessions[mb.ID()]
 		if s == nil || s.joined != mb.Joined() {
-			s = &session{joined: mb.Joined(), heard: now, progress: progress{now, now}, work: memberWork{settledAt: now}}
+			s = &session{joined: mb.Joined(), heard: now, work: memberWork{settledAt: now}}
 		}
 		sessions[mb.ID()] = s
 	}

@@ -63,11 +63,7 @@ func (s *step) checkDelivered(d *sub, name model.MemberID, g model.Generation, n
 // progressed notes an ack or a nack by a member, if it has a session.
 func (s *step) progressed(d *sub, name model.MemberID) *member {
 	d.contend()
-	m := s.renew(d, name+suffix(s.caller()))
-	if m != nil {
-		m.progress = s.now
-	}
-	return m
+	return s.renew(d, name+suffix(s.caller()))
 }
 
 // ackPart is a set of an ack's partitions that are decided at one moment. As the API says, "Each partition succeeds or

@@ -163,14 +163,8 @@ func (s *step) describes(d *sub, m *member, got *call.MemberState) bool {
 		return false
 	case d.pullOf(m.id) != nil || s.history.overlapsRequest(s.Call): // which counts before it takes effect
 		return true
-	case !s.ageOf(time.Duration(got.IdleFor), m.heard):
-		return false
-	case d.unknown || own == 0:
-		return true
-	case got.StalledFor == 0:
-		return s.now.From-m.progress.To <= d.settings.AckDeadline
 	}
-	return got.StalledFor > d.settings.AckDeadline && s.ageOf(got.StalledFor, m.progress)
+	return s.ageOf(time.Duration(got.IdleFor), m.heard)
 }
 
 func (s *step) checkPartition(d *sub, p int, got *call.SubscriptionPartition) {

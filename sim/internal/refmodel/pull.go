@@ -33,7 +33,7 @@ func (s *step) startPull() bool {
 	m := d.member(p.member)
 	if m == nil {
 		d.sessions++
-		d.members = append(d.members, member{id: p.member, session: d.sessions, progress: s.now})
+		d.members = append(d.members, member{id: p.member, session: d.sessions})
 		m, d.reassigned = d.member(p.member), s.now.To
 	}
 	if q.Started != 0 && q.Started < m.started {
@@ -180,11 +180,6 @@ func (s *step) checkRepeated(d *sub, m *member, q *call.Pull, got []delivery) bo
 func (s *step) lease(d *sub, m *member, q *call.Pull, got []delivery) {
 	expect(len(got) <= int(cmp.Or(q.MaxMessages, 1000)), "more than max_messages")
 	room, fresh := d.room(m.session, q), 0
-	if own, _ := d.leases(m.session); own == 0 || q.Detached != nil {
-		if m.progress.To = s.now.To; !slices.ContainsFunc(got, func(g delivery) bool { return g.attempt > 1 }) {
-			m.progress.From = s.now.From // otherwise, its leases may have ended only during the pull
-		}
-	}
 	for _, g := range got {
 		x := &d.partitions[g.partition].messages[g.offset]
 		expect(!x.acked, "%v is acked", g)

@@ -145,12 +145,11 @@ type lease struct {
 }
 
 type member struct {
-	id       model.MemberID
-	session  int
-	static   bool
-	started  model.Wall
-	heard    Window
-	progress Window // when it last acked or nacked, or began to hold messages
+	id      model.MemberID
+	session int
+	static  bool
+	started model.Wall
+	heard   Window
 
 	sequence uint64 // of its latest numbered pull
 	unsure   bool   // sequence or what follows is unknown

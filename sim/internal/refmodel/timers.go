@@ -191,7 +191,7 @@ func (s *step) failover() {
 		}
 		for k := range d.members {
 			m := &d.members[k]
-			m.heard, m.progress, m.started, m.sequence = s.now, s.now, 0, 0
+			m.heard, m.started, m.sequence = s.now, 0, 0
 			if !d.shared() {
 				m.recorded = 0
 			}

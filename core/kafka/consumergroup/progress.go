@@ -49,7 +49,7 @@ type commitSample struct {
 type partitionProgress struct {
 	offset                 int64
 	changedAt, attendedAt  model.Mono
-	samples                [call.LongWindow / call.RateWindow]commitSample // the newest first, at least call.RateWindow apart
+	samples                [call.LongWindow / call.RateWindow]commitSample // the newest first, a RateWindow apart
 	member                 string                                          // empty unless it is assigned
 	assigned, selfAssigned bool
 	hasReturned            bool // a consumer has come back since the last commit

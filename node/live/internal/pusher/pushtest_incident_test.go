@@ -232,6 +232,9 @@ func TestCircuitBreakerSavesMessagesFromRejections(t *testing.T) {
 			in.t.Errorf("%d requests and %d pulls in a minute with an open breaker", len(posts), pulls)
 		}
 		s := in.expect(tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_FAILING, tapedeckv1.PushState_PUSH_STATE_PAUSED)
+		if reason := s.GetPushStatus().GetReason(); reason != "the circuit breaker is open" {
+			in.t.Errorf("the reason is %q", reason)
+		}
 		text := s.GetDiagnosis().GetSummary()
 		if !strings.Contains(text, "HTTP 500") || strings.Contains(text, "credential") {
 			in.t.Errorf("the summary lacks the status, or quotes the URL: %s", text)

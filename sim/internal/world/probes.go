@@ -12,6 +12,7 @@ import (
 var ownProbes = []string{
 	"leader elected", "retry deduplicated", "publish timed out", "rival fenced", "seek",
 	"seek to a snapshot", "state replayed", "visitor finds its subscription expired", "latecomer",
+	"push outage diagnosed",
 	"push waits for a failing endpoint", "push resumes", probeBreakerOpen, "kafka batch acknowledged",
 	"kafka batch fetched as it was produced", "kafka fetch from a compressed chunk",
 	"tail got a message", "subscriber reconnects with leases", "exactly-once ack refused",

@@ -44,7 +44,7 @@ type endpoint struct {
 	messages map[call.PartitionOffset]*postedMessage
 	latest   map[partitionKey]model.Offset // the highest offset posted
 
-	staysDown bool           // after the faults, until endPushOutage
+	staysDown bool           // from its first outage until endPushOutage
 	throttles *random.Stream // decides on responses with Retry-After
 }
 
@@ -82,7 +82,7 @@ func newEndpoint(r *Runner, sub *model.Subscription) *endpoint {
 
 func (e *endpoint) changeMode() {
 	switch {
-	case e.run.healed && e.staysDown:
+	case e.staysDown && (e.run.healed || e.mode != endpointUp):
 		e.mode = endpointRefuses
 	case e.run.healed || e.mode != endpointUp:
 		e.mode = endpointUp

@@ -382,6 +382,7 @@ func nackDelay(c *testCase) {
 	}
 	onset := c.startTraffic()
 	c.expect(onset, want)
+	c.isCatchingUp = c.kind == push // when its requests resume, the other messages have waited for a minute
 	c.watch(onset.Add(controlTime))
 	c.finish()
 }

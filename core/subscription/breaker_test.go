@@ -93,7 +93,7 @@ func TestAnOpenBreakerPacesRetriesButNoUntriedMessages(t *testing.T) {
 	b.wantExhausted(budget)
 }
 
-// Google's libraries run a key's later messages after a nack. Those would add to the load, and could overtake the retry.
+// Google's libraries run a key's later messages after a nack. Those add to the load, and can overtake the retry.
 func TestAPacedRetryComesWithoutTheLaterMessagesOfItsKey(t *testing.T) {
 	settings := sharedWithBreaker(1)
 	settings.KeyOrdered = true

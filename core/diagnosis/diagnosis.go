@@ -108,7 +108,7 @@ func judge(outcomes, remarks []finder) Diagnosis {
 	return Diagnosis{}
 }
 
-func (s *subject) diagnose() Diagnosis { return judge(s.outcomes(), s.remarks()) }
+func (s *subject) diagnose() Diagnosis { return withLoss(judge(s.outcomes(), s.remarks()), s.lost()) }
 
 // outcomes lists all that raises an alarm, the most urgent first. Losses come last, because they are in the past.
 func (s *subject) outcomes() []finder {

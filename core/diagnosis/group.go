@@ -25,8 +25,9 @@ func OfGroup(d *call.GroupDescription) Diagnosis {
 	if !d.Health.Known() {
 		return judge([]finder{g.unavailable}, []finder{g.unknown, g.unmeasured, g.ok})
 	}
-	return judge([]finder{g.unavailable, g.unreadable, g.stopped, g.fallingBehind, g.lost},
+	found := judge([]finder{g.unavailable, g.unreadable, g.stopped, g.fallingBehind, g.lost},
 		[]finder{g.lateCommit, g.noConsumer, g.behind, g.unmeasured, g.ok})
+	return withLoss(found, g.lost())
 }
 
 // OfShareGroup returns the most urgent diagnosis of a share group's subscriptions, which are in the order of

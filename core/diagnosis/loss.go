@@ -14,6 +14,14 @@ const Lost Cause = 40
 // IsRecentLoss reports whether the last loss is still an alarm, whatever consumers and operators have done since.
 func IsRecentLoss(l call.LostMessages) bool { return l.Count > 0 && l.LastAgo < call.MaxExcuse }
 
+// withLoss adds a loss, which may be nil, to an alarm that has another cause. That cause is usually why it goes on.
+func withLoss(d Diagnosis, loss *Diagnosis) Diagnosis {
+	if loss != nil && d.Alarm && d.Cause != Lost {
+		d.Summary += " " + loss.Summary
+	}
+	return d
+}
+
 func (s *subject) lost() *Diagnosis {
 	return ofLosses(s.Description.Unhandled.Losses, "acknowledged", "in all")
 }

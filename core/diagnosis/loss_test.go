@@ -8,6 +8,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 )
 
+func TestAnotherAlarmMentionsALoss(t *testing.T) {
+	s := newSample()
+	s.Description.Unhandled.Losses = call.LostMessages{Count: 7}
+	if d := WithPush(&s.GetSubscriptionResult, "the URL is not allowed"); d.Cause != Blocked ||
+		!strings.Contains(d.Summary, "7 messages") {
+		t.Errorf("got %+v", d)
+	}
+}
+
 func TestALossIsAnAlarmForAnHour(t *testing.T) {
 	for _, ago := range []time.Duration{0, call.MaxExcuse - time.Second, call.MaxExcuse} {
 		losses := call.LostMessages{Count: 7, AtMost: true, LastAgo: ago}

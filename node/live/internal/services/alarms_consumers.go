@@ -176,7 +176,7 @@ func (c consumerCheck) checkSubscription(ctx context.Context, s listedSubscripti
 	case found.GetAlarm() && readsDeadLetters && isIdleRedriveRecord(&r.Subscription, found):
 		return verdict{}
 	case found.GetAlarm():
-		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, found)
+		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, found, r.Description.Unhandled.Losses)
 		alarm.Subscription = s.ref
 		return verdict{alarms: []*tapedeckv1.Alarm{alarm}}
 	case out.GetPushStatus() != nil && out.GetPushStatus().GetState() == tapedeckv1.PushState_PUSH_STATE_UNSPECIFIED:
@@ -197,13 +197,18 @@ func isIdleRedriveRecord(s *model.Subscription, found *tapedeckv1.Diagnosis) boo
 	return s.Name == call.RedriveSubscription && isIdle && !mayBeResponsible
 }
 
-func alarmOf(kind tapedeckv1.AlarmKind, d *tapedeckv1.Diagnosis) *tapedeckv1.Alarm {
-	name := strings.ReplaceAll(diagnosis.Cause(d.GetCause()).String(), "_", " ")
+// alarmOf ranks a diagnosis by its loss if it has one, whatever has caused that.
+func alarmOf(kind tapedeckv1.AlarmKind, d *tapedeckv1.Diagnosis, losses call.LostMessages) *tapedeckv1.Alarm {
+	cause := d.GetCause()
+	if diagnosis.IsRecentLoss(losses) {
+		cause = tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_LOST
+	}
+	name := strings.ReplaceAll(diagnosis.Cause(cause).String(), "_", " ")
 	title := strings.ToUpper(name[:1]) + name[1:]
-	if d.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_UNSPECIFIED {
+	if cause == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_UNSPECIFIED {
 		title = "Cause unknown"
 	}
-	return &tapedeckv1.Alarm{Kind: kind, Title: title, Summary: d.GetSummary(), Advice: d.GetAdvice(), Cause: d.GetCause()}
+	return &tapedeckv1.Alarm{Kind: kind, Title: title, Summary: d.GetSummary(), Advice: d.GetAdvice(), Cause: cause}
 }
 
 func (c consumerCheck) checkGroups(ctx context.Context) findings {
@@ -277,15 +282,20 @@ func (c consumerCheck) judgeGroup(ctx context.Context, d *call.GroupDescription,
 		lag, _ := p.Lag()
 		return lag > 0 && p.Backlog.OldestTime == 0
 	}
+	hasOffset := func(p call.GroupPartition) bool { return p.Offset >= 0 }
 	switch {
 	case wasCutShort && slices.ContainsFunc(d.Partitions, func(p call.GroupPartition) bool { return p.Err != nil }):
 		return verdict{failure: partitionSlow}
 	case diagnosis.OfGroup(d).Alarm:
 		found := groupService{c.Dispatcher}.describeGroup(ctx, d).GetGroup().GetDiagnosis()
-		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_CONSUMER_GROUP, found)
+		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_CONSUMER_GROUP, found, d.Losses)
 		alarm.ConsumerGroup = d.Name
 		return verdict{alarms: []*tapedeckv1.Alarm{alarm}}
-	case d.Type != call.GroupShare && slices.ContainsFunc(d.Partitions, lacksAge):
+	case d.Type == call.GroupShare: // its subscriptions are checked
+	case diagnosis.OfGroup(d).Cause == diagnosis.Unknown && !slices.ContainsFunc(d.Partitions, hasOffset):
+		// Its consumers may have died or hung at their first record.
+		return verdict{failure: fmt.Sprintf("group %q has committed nothing", text(d.Name))}
+	case slices.ContainsFunc(d.Partitions, lacksAge):
 		return verdict{failure: "the age of a backlog is unknown"}
 	}
 	return verdict{}

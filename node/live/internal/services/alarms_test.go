@@ -153,7 +153,8 @@ func TestAlarmsHaveWhatEachNodeKnowsOfItself(t *testing.T) {
 func TestTheMostUrgentAlarmsAreListedFirst(t *testing.T) {
 	var f findings
 	add := func(name string, cause tapedeckv1.DiagnosisCause) {
-		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, &tapedeckv1.Diagnosis{Cause: cause})
+		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, &tapedeckv1.Diagnosis{Cause: cause},
+			call.LostMessages{})
 		alarm.Subscription = name
 		f.alarms = append(f.alarms, alarm)
 	}
@@ -176,6 +177,23 @@ func TestTheMostUrgentAlarmsAreListedFirst(t *testing.T) {
 		"disk  false", "Too slow slow false", "No consumer idle-000 false"}
 	if !slices.Equal(first, want) || len(report.GetAlarms()) != maxListedAlarms || report.GetTotal() != 506 {
 		t.Errorf("%d of %d alarms start with %q", len(report.GetAlarms()), report.GetTotal(), first)
+	}
+}
+
+func TestALossOutranksItsCause(t *testing.T) {
+	absent := &tapedeckv1.Diagnosis{Cause: tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_NO_CONSUMER, Alarm: true}
+	for losses, want := range map[call.LostMessages]urgency{{}: unattended, {Count: 1}: messagesLost} {
+		if got := urgencyOf(alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, absent, losses)); got != want {
+			t.Errorf("with the losses %+v, the urgency is %d; want %d", losses, got, want)
+		}
+	}
+}
+
+func TestAGroupThatHasCommittedNothingIsNotHealthy(t *testing.T) {
+	abandoned := &call.GroupDescription{Health: call.GroupHealth{Now: 1}}
+	abandoned.Name = "mail"
+	if got := (consumerCheck{}).judgeGroup(t.Context(), abandoned, false); !strings.Contains(got.failure, `"mail"`) {
+		t.Errorf("the verdict is %+v", got)
 	}
 }
 

@@ -143,6 +143,15 @@ func (r *request) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest
 		resp.ErrorCode, resp.ErrorMessage = r.fail(err)
 		return
 	}
+	// Each entry is a replicated seek, and those of one topic would race.
+	named := map[string]bool{}
+	for _, t := range req.Topics {
+		if named[t.Topic] {
+			resp.ErrorCode, resp.ErrorMessage = r.fail(errRepeatedTopic)
+			return
+		}
+		named[t.Topic] = true
+	}
 	resp.Topics = make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(req.Topics))
 	parallel(len(req.Topics), func(i int) { resp.Topics[i] = r.alterShareTopic(req.GroupID, &req.Topics[i]) })
 }

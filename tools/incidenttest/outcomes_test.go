@@ -75,7 +75,7 @@ func brokenWorker(c *testCase) {
 	onset := time.Now()
 	c.keepPublishing(time.Second / 2)
 	c.expect(onset, finding{cause: "failing", alarm: true, alert: alertFailing, after: shareTime, namesMember: true,
-		lastError: errOutage.Error(), summary: "On member " + memberName})
+		lastError: errOutage.Error(), summary: "on member " + memberName + ", so its circuit breaker is open"})
 	for _, m := range must(c.describe())(c.t).GetMembers() {
 		if m.GetDiagnosis().GetAlarm() != (m.GetId() == memberName) {
 			c.t.Errorf("the row of %s is {%v}", m.GetId(), m.GetDiagnosis())

@@ -129,7 +129,8 @@ func (b *breaker) isProven(e *evidence) bool {
 	ack := e.member.highestAck[e.Partition]
 	isLater := ack.Offset > e.Offset && ack.leasedAt >= e.leasedAt
 	// An ack can overtake a nack. But before a streak, a quick job has more likely overtaken one that an outage has hit.
-	return isLater && ack.at >= min(e.at, b.streakAt)
+	isInStreak := b.streak >= call.BreakerBudget
+	return isLater && !isInStreak && ack.at >= min(e.at, b.streakAt)
 }
 
 // verdict is what the rule says of a failure.

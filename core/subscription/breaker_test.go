@@ -187,6 +187,23 @@ func TestAnAckThatOvertakesNacksIsEvidenceUnlessAStreakFollows(t *testing.T) {
 	}
 }
 
+// At the start of an outage, a quick job overtakes others, and its client sends the ack after their nacks.
+func TestACollectedAckIsNoEvidenceWhileAStreakLasts(t *testing.T) {
+	b := controlBench(t, 1, sharedWithBreaker(2))
+	b.pass(time.Millisecond)
+	d := b.draw("a", 0, 40, 40)
+	b.giveBack("a", d, 0, offsets(20, 26)...)
+	b.pass(time.Millisecond)
+	b.ackEach("a", d.Generation, 26)
+	b.pass(time.Millisecond)
+	b.giveBack("a", d, 0, offsets(27, 40)...)
+	b.pass(time.Millisecond)
+	retries := b.draw("a", 0, 40, 40)
+	b.giveBack("a", retries, 0, offsets(27, 40)...)
+	b.giveBack("a", retries, 0, offsets(20, 26)...)
+	b.wantExhausted(budget)
+}
+
 func TestOnlyALaterMessageIsEvidence(t *testing.T) {
 	for acked, exhausted := range map[model.Offset]int{0: budget, 21: 20} {
 		b := controlBench(t, 1, sharedWithBreaker(2))

@@ -19,13 +19,13 @@ func outage(length time.Duration, w worker) func(*testCase) {
 		c.awaitHandled(40)
 
 		retries := c.failFor(length)
-		first := len(c.deadLetters())
 		// Catching up would take CPU time from a case that is timed. The outage lasts until that has ended.
 		release := c.reserveCPU(c.t, light, c.variant)
 		defer release()
 		c.setOutage(false)
 		c.awaitHandled(c.history.handledCount() + 1)
 		time.Sleep(time.Second)
+		first := len(c.deadLetters())
 		c.failFor(10 * time.Second)
 		stopPublishing()
 		c.setOutage(false)

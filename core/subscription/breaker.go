@@ -85,7 +85,7 @@ type evidence struct {
 // breaker is the leader's memory of a subscription's circuit breaker.
 type breaker struct {
 	unproven  unprovenCount // follows the replicated count
-	voidAt    model.Mono    // earlier failures cannot be proven
+	voidAt    model.Mono    // the failures of earlier deliveries cannot be proven
 	streak    uint32        // unproven first failures since the last success
 	streakAt  model.Mono    // when those last reached the budget
 	newcomers uint32        // unproven dead letters of members without a success, since such a member had its first
@@ -116,9 +116,13 @@ func (b *breaker) isFailingAlone(now model.Mono, m *memberRecord) bool {
 	return isRecent && b.isOpenFor(m) && !b.isOpen()
 }
 
+// isVoid reports whether a failure may belong to an outage that has ended. It goes by the delivery, because a busy
+// client's nacks can arrive long after the ack that has ended the outage.
+func (b *breaker) isVoid(e *evidence) bool { return e.leasedAt < b.voidAt }
+
 // isProven reports whether a message is known to be bad.
 func (b *breaker) isProven(e *evidence) bool {
-	if e.member == nil || e.at <= b.voidAt {
+	if e.member == nil || b.isVoid(e) {
 		return false
 	}
 	if e.member.succeededFrom > e.at {
@@ -165,7 +169,7 @@ func (b *breaker) failed(now model.Mono, earlier *evidence, latest evidence) {
 			b.streakAt = now
 		}
 	}
-	isSameRun := earlier.member == latest.member && earlier.at > b.voidAt
+	isSameRun := earlier.member == latest.member && !b.isVoid(earlier)
 	if !isSameRun && !b.isProven(earlier) {
 		*earlier = latest
 	}

@@ -164,6 +164,19 @@ func TestASecondOutageProvesNothing(t *testing.T) {
 	b.wantExhausted(2 * budget)
 }
 
+func TestANackThatArrivesAfterItsOutageProvesNothing(t *testing.T) {
+	b := outageBench(t)
+	b.pass(time.Millisecond)
+	late := b.draw("a", 0, 1000, 60)
+	b.succeed("a", 60)
+	b.pass(time.Millisecond)
+	b.giveBack("a", late, 0, offsets(30, 60)...)
+	b.succeed("a", 61)
+	b.failAll("a", 60)
+	b.failAll("a", 60)
+	b.wantExhausted(2 * budget)
+}
+
 func TestNorDoesOneThatFollowsAnOutageWithoutDeadLetters(t *testing.T) {
 	b := controlBench(t, 1, sharedWithBreaker(3))
 	b.failAll("a", 30)

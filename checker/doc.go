@@ -50,7 +50,12 @@
 // The first kind are operations, in order of their calls; the others are the
 // final state and come last. A log may be continued by further log lines of the
 // same partition. A missing or null return is open. A line has at most 16 MiB.
-// Read rejects a file that lacks a field which a verdict needs.
+// Read rejects a file that lacks a field which a verdict needs. These may be
+// left out, and then are 0: client and partition, if the history has no other;
+// epoch and sequence; the partition of a pulled message; and log_start, in a
+// fetch or in a log that begins at offset 0. Without generation or delivery, a
+// history is undecided if only they could tell two owners or deliveries apart.
+// An unknown field causes a warning, or an error if it resembles a missing one.
 //
 // # Units
 //

@@ -15,7 +15,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
-// These give the figures in docs/reference/object-store.md.
+// These give the figures in docs/reference/storage.md.
 var (
 	busyPartitions = flag.Int("backup-partitions", 4, "busy partitions of TestBackupCost")
 	busyFor        = flag.Duration("backup-age", 2*time.Minute, "how long they are busy before it counts")

@@ -7,6 +7,7 @@ replicas: 3
 
 # The name of the StatefulSet, the Service and the Secret. It cannot change after the installation.
 # Empty: the name of the release, or RELEASE-tapedeck if the chart is a dependency of another.
+# With helm template or Argo CD, or after you delete the StatefulSet, an older dependency keeps its name only if you set it.
 fullnameOverride: ""
 
 # An existing Secret with ca.crt, node-POD.crt and node-POD.key for each pod, admin.token and monitor.token.
@@ -65,5 +66,9 @@ podSecurityContext:
   fsGroup: 10001 # null on OpenShift, which assigns the group
 
 # Overrides for an upgrade that the chart refuses. Each works in one revision of the release, which the refusal names.
+# The checks need permission to get pods and to list StatefulSets and volume claims. They see only the pods, and a pod
+# whose disk is nearly full stays ready, so run tapedeck cluster wait before an upgrade.
+# After a repair, delete the failing pods, but not their volume claims. When all are ready, upgrade again to update the
+# rest. A rollback to the repair restarts no pod either, although Helm reports success.
 repairInRevision: 0 # upgrade although pods are down, and restart none
 shrinkInRevision: 0 # lower replicas although the pods do not show that their nodes were removed

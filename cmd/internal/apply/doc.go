@@ -10,5 +10,9 @@
 // [Dump] and [Schema]. A new setting needs a row there with a decision about its effects,
 // and a line in each of that file's conversions from and to the API.
 //
+// Pruning is refused if a file is empty, if the caller cannot see every resource with the prefix, if a topic has a
+// subscription that an exception keeps, or if it would revoke the caller's own admin rule. After a confirmation, the
+// command plans again, and stops if the changes differ or a resource was deleted and created again.
+//
 // Errors and changes never quote a push secret, or more of a push URL than its scheme, host and port.
 package apply

@@ -6,5 +6,7 @@
 //  3. runs it if Meter.Admit allows;
 //  4. passes the outcome to Charge.Settle, and through FilterResult and FilterError.
 //
-// A denial does not depend on whether the named topic or subscription exists.
+// A denial does not depend on whether the named topic or subscription exists. Only callers with the monitor permission
+// see other resources' names in errors. Each principal has its own producer names and member names, and cannot use
+// another's producer ID.
 package authz

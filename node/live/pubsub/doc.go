@@ -5,4 +5,17 @@
 //   - The package keeps no durable state, so any node can serve any request.
 //   - Every successful response follows a call made as the request's principal.
 //   - A field that is set and not supported fails the request with Unimplemented; see onlyFields.
+//
+// Behavior that the manual leaves out, because Google's libraries handle it or few callers can notice it:
+//   - A message ID is the partition number plus one, followed by the offset in 14 digits.
+//   - An ack that exceeds the subscription's limit on acked ranges gets Unavailable. A stream retries it for 10 s.
+//   - A closed stream with a client_id keeps its place for 10 s, or while it has leases. Its messages count toward the
+//     flow control of the next stream with that ID, which gets more of their keys only once they are settled.
+//   - max_outstanding_bytes counts stored, uncompressed sizes. A failover can forget earlier deliveries.
+//   - With exactly-once delivery, a repeated ack is confirmed again until 4,096 later leases have ended without an
+//     ack. For the Go, Python and Node.js libraries, an error lists about 80 IDs, and its code applies to the rest.
+//   - A stream ends with NotFound within about 10 s of its subscription's deletion, and with PermissionDenied when a
+//     rule is revoked. When its token ends, it gets Unavailable, so that the client reconnects with a current one.
+//   - Two requests that replace a resource's labels at the same time can leave labels of both.
+//   - A REST body of up to 64 KiB may use relaxed JSON, such as single quotes and trailing commas.
 package pubsub

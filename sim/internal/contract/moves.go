@@ -43,7 +43,7 @@ func (c *cluster) awaitBalance() {
 	})
 }
 
-// rebalanceControl checks the operator's commands of docs/operations/rebalancing.md.
+// rebalanceControl checks the operator's commands of docs/operations/cluster.md.
 func rebalanceControl(c *cluster) {
 	c.options.Operator.Placement.RepairAfter = repairAfter
 	c.start(8)

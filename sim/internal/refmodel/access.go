@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file follows docs/operations/permissions.md.
+// This file follows docs/operations/security.md.
 
 // unwrap returns a request's caller, which is nil without authentication, and its call.
 func unwrap(q call.Client) (*auth.Caller, call.Client) {

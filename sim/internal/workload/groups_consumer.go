@@ -41,8 +41,8 @@ func (m *groupMember) startHeartbeats() {
 func (l *heartbeatLoop) rebalanceTimeout() time.Duration { return 2 * l.group.session }
 
 // mayJoinLate reports whether a join of a dead process may still arrive, and replace a classic static member. Nothing
-// in the protocol tells it from the next process's, and Kafka accepts it too. docs/reference/kafka.md: "a join always
-// replaces it, even a join that the network has delayed". l may be nil.
+// in the protocol tells it from the next process's, and Kafka accepts it too. docs/reference/kafka.md: "Any join, even
+// a delayed one, replaces a classic member with the same instance ID". l may be nil.
 func (l *heartbeatLoop) mayJoinLate() bool {
 	return l != nil && l.ref.Generation == call.JoinEpoch && l.run.World.Loop.Now-l.lastSent < 2*l.group.session
 }

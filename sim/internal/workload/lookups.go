@@ -282,8 +282,8 @@ func (r *Runner) checkLookups(partitions int) string {
 			c.lookUp(func() { c.later(10*time.Millisecond, next) })
 		}
 		c.check(next) // for the timestamps to look up
-		// The log may be long and on a slow disk. Without an index, "a lookup reads the partition from its start"
-		// (docs/reference/cluster-versions.md), and so does the check.
+		// The log may be long and on a slow disk. Without an index, a lookup reads the partition from its start,
+		// and so does the check.
 		r.World.Run(o.Liveness, func() bool { return finished || c.end > 0 })
 		r.World.Run(time.Duration(c.end)*timePerStoredMessage, func() bool { return finished })
 		if stuck := r.Until(&finished, "looking up timestamps"); stuck != "" {

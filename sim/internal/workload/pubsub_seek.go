@@ -82,7 +82,7 @@ func (p *pubsubLoad) checkSeekWaited(by *subscriber, d *received, holder *subscr
 		return
 	}
 	// docs/reference/pubsub.md: "It resumes earlier if none is acked or nacked within the ack deadline (at most a
-	// minute), or if the coordinator fails over".
+	// minute), or after a failover".
 	if w.Loop.Now >= leaseFrom(seek.sent) {
 		return
 	}

@@ -17,7 +17,7 @@ var (
 	startedWithWrongClocks = Excuse{"lower bounds on ages: nodes started with wrong clocks", "operations/cluster.md",
 		"the difference looks like downtime, and **retention deletes messages early**"}
 	deletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
-		"The groups that such a node leads keep serving clients, but delete nothing by age"}
+		"While it still leads, it serves clients but deletes nothing by age."}
 	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
 	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
@@ -43,7 +43,7 @@ var (
 	HeartbeatArrivesLate = Excuse{"a Kafka member keeps its epoch: an earlier heartbeat has timed out",
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
 	LeasesAreThrottled = Excuse{"failover time: the limit on uncommitted data is below 1 KiB", "reference/errors.md",
-		"A queue limit, memory limit or [quota](../operations/permissions.md#quotas) was reached"}
+		"A queue limit, memory limit or [quota](../operations/security.md#quotas) was reached"}
 	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/scheduled.md",
 		"A time in the past means now."}
 

@@ -67,7 +67,6 @@ func TestIntegrationSecurityGuide(t *testing.T) {
 	grpcurl := strings.TrimSpace(string(must(exec.Command("sh", "testdata/setup-integration.sh").Output())))
 	path := must(filepath.Abs(root+"/bin")) + ":" + grpcurl + ":" + os.Getenv("PATH")
 	guide, address := withFreePorts(string(must(os.ReadFile(root + "/docs/operations/security.md"))))
-	guide += string(must(os.ReadFile(root + "/docs/operations/permissions.md")))
 	t.Chdir(t.TempDir())
 	run := shell(t, path)
 	for _, block := range regexp.MustCompile("(?s)```(sh|go)\n(.*?)```").FindAllStringSubmatch(guide, -1) {

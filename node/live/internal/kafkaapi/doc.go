@@ -16,4 +16,24 @@
 //     then charged until it is written. The requests that need no authentication have their own budget.
 //   - A Fetch waits at most slowReadAfter for one partition's read. A slower one goes on in the connection's slowReads.
 //   - A batch is decompressed only after its permission and quota are checked, and its memory is reserved.
+//
+// Differences from Kafka that the manual leaves out, because clients handle them by themselves:
+//   - A node that cannot reach a quorum sends clients elsewhere. It names another group coordinator, and closes the
+//     connection after a Metadata response about topics that it cannot serve. It also closes it if offsets are read
+//     while their coordinator has no leader.
+//   - A connection that ends before its first response ends with a TCP reset, unless the client's settings are wrong.
+//   - A leader refuses a forwarded request that arrives over a second late.
+//   - A leader that is cut off can report an old high watermark. OFFSET_OUT_OF_RANGE and ListOffsets need a quorum.
+//   - Only share consumers with key order are redirected to a leader. Their topics can keep a former leader for 20 s.
+//   - A topic's first leader epoch is above those of all deleted topics, and a new leader can add more than 1.
+//   - A lookup of the highest timestamp ignores deleted records. The earliest local offset follows the compacted ones.
+//   - A fetch session and a producer ID belong to the principal that opened them. After a restore, earlier producer
+//     IDs get INVALID_PRODUCER_ID_MAPPING.
+//   - While a member's partitions change, its heartbeat interval is at most 500 ms. A new member of the consumer
+//     protocol gets no partitions before its second heartbeat.
+//   - A share group's first use of a topic waits until all its partitions are available.
+//   - Clients cannot create Kafka's internal topics, such as __consumer_offsets.
+//   - An OAUTHBEARER authorization identity must name the token's principal, with or without "oidc:". Extensions are
+//     ignored, and channel binding is refused.
+//   - The ACL operation CLUSTER_ACTION allows only OffsetForLeaderEpoch, and ACLs on transactional IDs allow nothing.
 package kafkaapi

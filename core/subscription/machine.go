@@ -147,6 +147,7 @@ func (m *Machine) Snapshot() []byte {
 		HasEpochs:     m.groups.HasEpochs(),
 		HasConsumers:  m.groups.HasConsumers(),
 		NeedsVersion7: m.groups.NeedsVersion7(),
+		NeedsVersion8: m.groups.NeedsVersion8(),
 	})
 }
 

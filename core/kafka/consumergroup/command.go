@@ -69,6 +69,8 @@ type command struct {
 	logStart    logStart // of kindPrune
 	startsAging bool     // the group records the uses of its offsets from this request on
 	mapVersion  uint64   // for a share group's heartbeat: of the catalog that gives the member its partitions
+
+	recordsChanges bool // the group records when its offsets change from this request on
 }
 
 // commandFields lists the fields that were added to released kinds of commands. A request has its own.
@@ -80,7 +82,8 @@ var commandFields = tagged.Of(
 		codeLogStart),
 	tagged.Value(41, "expiring offsets", compat.V7, func(c *command) *bool { return &c.startsAging }, (*wire.Codec).Bool),
 	tagged.Value(42, "a share member's catalog", compat.V7, func(c *command) *uint64 { return &c.mapVersion },
-		wire.Uint[uint64]))
+		wire.Uint[uint64]),
+	tagged.Value(43, "timing offsets", compat.V8, func(c *command) *bool { return &c.recordsChanges }, (*wire.Codec).Bool))
 
 // Code implements wire.Coder.
 func (v *command) Code(c *wire.Codec) {
@@ -214,6 +217,10 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 	if c.startsAging {
 		g.startAging()
 	}
+	if c.recordsChanges && g.changes == nil {
+		g.startAging()
+		g.resetChanges(g.active)
+	}
 	hadMembers := len(g.members) > 0
 	switch req := c.request.(type) {
 	case *call.JoinGroup:
@@ -248,6 +255,7 @@ func (s *state) change(g *consumerGroup, exists bool, c *command) outcome {
 		return out
 	}
 	g.active = s.clock.Aged
+	g.followChanges(c.request, hadMembers, s.clock.Aged)
 	g.recordUses(c.request, hadMembers, s.clock.Aged)
 	size := g.size()
 	s.charge(g.owner, -countedBytes)

@@ -111,6 +111,9 @@ func (m *Machine) HasConsumers() bool { return m.state.hasConsumers() }
 // from cluster version 7.
 func (m *Machine) NeedsVersion7() bool { return m.state.needsVersion7() }
 
+// NeedsVersion8 is NeedsVersion7 for cluster version 8.
+func (m *Machine) NeedsVersion8() bool { return m.state.needsVersion8() }
+
 // SnapshotPieces implements group.Machine.
 func (m *Machine) SnapshotPieces() wire.Pieces { return wire.Pieces{m.Snapshot()} }
 
@@ -145,7 +148,7 @@ func (m *Machine) LeaderStart(h group.Host) {
 		}
 		m.watch(h, g)
 		g.observe(h)
-		g.progress.backdate(m.unchangedFor(h, g))
+		g.backdate(m.unchangedFor(h, g))
 	}
 	m.CatalogChanged(h)
 }

@@ -56,14 +56,19 @@ func (g *consumerGroup) recordUses(req call.Request, hadMembers bool, now model.
 	if hadMembers || len(g.members) > 0 {
 		g.uses.lastMember = now
 	}
+	g.recordUse(offsetsStoredBy(req), now)
+}
+
+func offsetsStoredBy(req call.Request) []call.GroupOffset {
 	switch req := req.(type) {
 	case *call.CommitOffsets:
 		if !req.Delete {
-			g.recordUse(req.Offsets, now)
+			return req.Offsets
 		}
 	case *call.ImportGroup:
-		g.recordUse(req.Offsets, now)
+		return req.Offsets
 	}
+	return nil
 }
 
 // unusedFor returns the age of an offset.

@@ -112,6 +112,7 @@ func (g *consumerGroup) removeOffsets(offsets []call.GroupOffset) {
 // forgetRemovedOffsets drops the state that a snapshot has only with its offset.
 func (g *consumerGroup) forgetRemovedOffsets() {
 	maps.DeleteFunc(g.logStarts, func(id partitionID, _ model.Offset) bool { return g.storedOffset(id) == nil })
+	maps.DeleteFunc(g.changes, func(id partitionID, _ offsetChange) bool { return g.storedOffset(id) == nil })
 	if g.uses != nil {
 		maps.DeleteFunc(g.uses.lastUse, func(id partitionID, _ model.Wall) bool { return g.storedOffset(id) == nil })
 	}

@@ -21,6 +21,7 @@ const memberAbsence, selfAssignedAbsence = call.AlarmAfter, call.StuckAfter
 // progress is the leader's memory of a group's commits.
 type progress struct {
 	since          model.Mono // the start of the measurement
+	sinceAge       model.Wall // the same time by the age clock
 	started        bool
 	round          uint64 // of the group, when it was last observed
 	rebalanceStart model.Mono
@@ -108,21 +109,33 @@ func (p *progress) sample(now model.Mono, member string) {
 	}
 }
 
-// of returns the record of a stored offset.
-func (p *progress) of(o *call.GroupOffset) partitionProgress {
-	if record := p.partitions[idOf(o)]; record != nil {
+// progressOf returns the record of a stored offset.
+func (g *consumerGroup) progressOf(o *call.GroupOffset) partitionProgress {
+	if record := g.progress.partitions[idOf(o)]; record != nil {
 		return *record
 	}
-	return partitionProgress{offset: o.Offset, changedAt: p.since, attendedAt: p.since}
+	changedAt, _ := g.changeBeforeStart(idOf(o))
+	return partitionProgress{offset: o.Offset, changedAt: changedAt, attendedAt: g.progress.since}
 }
 
-// track is like of, for a change of the record.
-func (p *progress) track(o *call.GroupOffset) *partitionProgress {
+// changeBeforeStart returns an offset's last change if that has preceded the measurement, and otherwise its start.
+func (g *consumerGroup) changeBeforeStart(id partitionID) (at model.Mono, isBefore bool) {
+	p := &g.progress
+	change, isKnown := g.changes[id]
+	if !isKnown || change.at > p.sinceAge {
+		return p.since, false
+	}
+	return p.since.Add(time.Duration(change.at - p.sinceAge)), true
+}
+
+// track is like progressOf, for a change of the record.
+func (g *consumerGroup) track(o *call.GroupOffset) *partitionProgress {
+	p := &g.progress
 	if p.partitions == nil {
 		p.partitions = map[partitionID]*partitionProgress{}
 	}
 	if p.partitions[idOf(o)] == nil {
-		p.partitions[idOf(o)] = new(p.of(o))
+		p.partitions[idOf(o)] = new(g.progressOf(o))
 	}
 	return p.partitions[idOf(o)]
 }
@@ -141,7 +154,7 @@ func (g *consumerGroup) observe(h group.Host) {
 	p, now := &g.progress, h.Now()
 	isSameRound := p.started && p.round == g.round
 	if !p.started {
-		*p = progress{since: now, started: true}
+		*p = progress{since: now, sinceAge: g.active, started: true}
 	}
 	g.observeRestarts(now)
 	if isSameRound {
@@ -171,7 +184,7 @@ func (g *consumerGroup) observe(h group.Host) {
 		id := partitionID{topic.ID, partition}
 		var record *partitionProgress
 		if stored := g.storedOffset(id); stored != nil {
-			record = p.track(stored)
+			record = g.track(stored)
 		} else {
 			record = p.trackUncommitted(id, now)
 		}
@@ -189,11 +202,12 @@ func (m *Machine) unchangedFor(h group.Host, g *consumerGroup) time.Duration {
 
 // backdate lets a new leader's measurement begin at the group's last change, or restarts of nodes would hide a group
 // that has stopped.
-func (p *progress) backdate(unchanged time.Duration) {
+func (g *consumerGroup) backdate(unchanged time.Duration) {
+	p := &g.progress
 	p.since = p.since.Add(-unchanged)
 	for _, records := range []map[partitionID]*partitionProgress{p.partitions, p.uncommitted} {
-		for _, record := range records { // order: the records are independent
-			record.changedAt = p.since
+		for id, record := range records { // order: the records are independent
+			record.changedAt, _ = g.changeBeforeStart(id)
 		}
 	}
 }
@@ -223,10 +237,12 @@ func (g *consumerGroup) observeCommit(now model.Mono, req *call.CommitOffsets) {
 		stored := g.storedOffset(id)
 		delete(g.progress.uncommitted, id)
 		isNew := g.progress.partitions[id] == nil
-		record := g.progress.track(stored)
+		record := g.track(stored)
 		record.selfAssigned = req.Member == ""
 		if isNew {
-			record.restart(now)
+			if _, isRepeated := g.changeBeforeStart(id); !isRepeated {
+				record.restart(now)
+			}
 			record.assigned = g.hasAssignments() // only members can commit then
 			if record.assigned {
 				record.member = req.Member
@@ -269,7 +285,7 @@ func (g *consumerGroup) describeProgress(h group.Host, d *call.GroupDescription)
 	d.Progress = make([]call.OffsetProgress, len(g.offsets))
 	for i := range g.offsets {
 		o := &g.offsets[i]
-		record := g.progress.of(o)
+		record := g.progressOf(o)
 		facts := call.CommitProgress{UnchangedFor: now.Sub(record.changedAt), SelfAssigned: g.isSelfAssigned(record)}
 		if !record.assigned {
 			facts.UnattendedFor = now.Sub(record.attendedAt)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -42,6 +43,39 @@ func TestProgressStartsAnewAfterARewindButNotAfterAFailover(t *testing.T) {
 	r.failOver()
 	r.pass(time.Second)
 	r.progressIs(call.CommitProgress{UnchangedFor: 61 * time.Second, UnattendedFor: 61 * time.Second})
+}
+
+func TestAStuckOffsetStaysStuckThroughFailovers(t *testing.T) {
+	r := newRig(t, Config{})
+	r.Cat.Cluster = compat.V8
+	r.pass(time.Second)
+	r.commitAlone(7, false)
+	for round := range 6 {
+		r.pass(time.Minute)
+		r.commitAlone(7, false)
+		r.failOver()
+		r.pass(time.Second)
+		r.commitAlone(7, false)
+		r.progressIs(call.CommitProgress{UnchangedFor: time.Duration(round+1) * 61 * time.Second})
+	}
+	r.commitAlone(8, false)
+	r.failOver()
+	r.progressIs(call.CommitProgress{})
+}
+
+func TestAMemberThatReturnsIsNotStuckAfterAFailover(t *testing.T) {
+	r := newRig(t, Config{})
+	r.Cat.Cluster = compat.V8
+	r.commitAlone(7, false)
+	r.pass(time.Hour)
+	r.joinAlone(consumerProtocol, subscriptionTo("t"))
+	r.failOver()
+	g, _ := r.m.state.group("g")
+	var d call.GroupDescription
+	g.describeProgress(r.Host, &d)
+	if unchanged := d.Progress[0].UnchangedFor; unchanged >= time.Minute {
+		t.Errorf("the offset has stood still for %v", unchanged)
+	}
 }
 
 func TestDeletedOffsetsAreNotMeasured(t *testing.T) {

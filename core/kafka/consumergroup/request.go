@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/tier"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -148,6 +149,7 @@ func (m *Machine) submit(h group.Host, w *wait, newMember bool) bool {
 	name, _ := target(w.req)
 	g, _ := m.state.group(name)
 	c.startsAging = g.uses == nil
+	c.recordsChanges = g.changes == nil && h.Catalog().ClusterVersion() >= compat.V8
 	if req, ok := w.req.(*call.ConsumerHeartbeat); ok && req.Share {
 		c.mapVersion = h.Catalog().Version()
 	}

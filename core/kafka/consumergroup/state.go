@@ -39,6 +39,7 @@ type consumerGroup struct {
 	losses    loss.Record
 	logStarts map[partitionID]model.Offset // as last recorded, of partitions with an offset
 	uses      *offsetUses                  // nil until its first request or sweep
+	changes   map[partitionID]offsetChange // of each offset; nil until its first request in cluster version 8
 
 	// Of a group of the consumer type.
 	assignmentEpoch int32        // the Generation for which the members' targets were computed
@@ -162,7 +163,12 @@ const (
 	epochsVersion    = 3 // the leader epochs of offsets
 	consumersVersion = 4 // groups of the consumer type
 	version7         = 5 // of the cluster: lost messages, and the uses of offsets
+	version8         = 6 // of the cluster: when the offsets have changed
 )
+
+func (s *state) needsVersion8() bool {
+	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool { return g.changes != nil })
+}
 
 func (s *state) needsVersion7() bool {
 	return slices.ContainsFunc(s.groups, func(g *consumerGroup) bool {
@@ -183,7 +189,9 @@ func (s *state) hasOwners() bool {
 func (s *state) Code(c *wire.Codec) {
 	version := uint8(1)
 	switch {
-	case c.Decoding || s.needsVersion7():
+	case c.Decoding || s.needsVersion8():
+		version = version8
+	case s.needsVersion7():
 		version = version7
 	case s.hasConsumers():
 		version = consumersVersion
@@ -215,6 +223,9 @@ func (s *state) Code(c *wire.Codec) {
 		if version >= version7 {
 			(*g).codeLosses(c)
 			(*g).codeUses(c)
+		}
+		if version >= version8 {
+			(*g).codeChanges(c)
 		}
 	})
 }

@@ -29,7 +29,7 @@ func (g *consumerGroup) committedTopics() (selfAssigned map[model.TopicID]bool) 
 	selfAssigned = map[model.TopicID]bool{}
 	for i := range g.offsets {
 		o := &g.offsets[i]
-		selfAssigned[o.TopicID] = selfAssigned[o.TopicID] || g.isSelfAssigned(g.progress.of(o))
+		selfAssigned[o.TopicID] = selfAssigned[o.TopicID] || g.isSelfAssigned(g.progressOf(o))
 	}
 	return selfAssigned
 }

@@ -38,6 +38,7 @@ type snapshot struct {
 	groupEpochs    bool   // see epochsVersion
 	groupConsumers bool   // a group has the consumer type, which needs controlsVersion
 	groupsNeedV7   bool   // a group has state of cluster version 7, which needs consumersVersion
+	groupsNeedV8   bool   // likewise for cluster version 8 and breakerVersion
 }
 
 // Code implements wire.Coder.
@@ -45,7 +46,7 @@ func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
 	hasLosses := v.groupsNeedV7 || slices.ContainsFunc(v.subscriptions, (*Subscription).hasLosses)
 	hasUnproven := func(s *Subscription) bool { return s.count.Unproven > 0 }
-	if c.Decoding || slices.ContainsFunc(v.subscriptions, hasUnproven) {
+	if c.Decoding || v.groupsNeedV8 || slices.ContainsFunc(v.subscriptions, hasUnproven) {
 		version = breakerVersion
 	} else if hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {
 		version = consumersVersion
@@ -71,6 +72,9 @@ func (v *snapshot) Code(c *wire.Codec) {
 	}
 	if version >= consumersVersion {
 		c.Bool(&v.groupsNeedV7)
+	}
+	if version >= breakerVersion {
+		c.Bool(&v.groupsNeedV8)
 	}
 	v.clock.Code(c)
 	if version > 7 {
@@ -178,7 +182,7 @@ func (s *Subscription) codeControls(c *wire.Codec) {
 type Groups struct {
 	Snapshot []byte
 	// The flags decide the lowest format that the snapshot can have.
-	HasOwners, HasEpochs, HasConsumers, NeedsVersion7 bool
+	HasOwners, HasEpochs, HasConsumers, NeedsVersion7, NeedsVersion8 bool
 }
 
 // Encode returns the snapshot.
@@ -191,6 +195,7 @@ func (s *State) Encode(groups Groups) []byte {
 		groupEpochs:    groups.HasEpochs,
 		groupConsumers: groups.HasConsumers,
 		groupsNeedV7:   groups.NeedsVersion7,
+		groupsNeedV8:   groups.NeedsVersion8,
 	}
 	for _, id := range s.IDs() {
 		v.subscriptions = append(v.subscriptions, s.subscriptions[id])

@@ -61,7 +61,7 @@ func (m *Machine) returned(after time.Duration) model.Mono {
 	return m.lead.since.Add(min(after, expiryMargin))
 }
 
-// watch takes subscriptions that may expire over from their definitions: one that
+// watch takes subscriptions that may expire, or need a filter scan, over from their definitions: one that
 // nobody ever used has no request to bring it here.
 func (m *Machine) watch(h group.Host) {
 	m.lead.catalogWasBehind = h.Catalog().Version() < m.state.Dropped()
@@ -71,7 +71,8 @@ func (m *Machine) watch(h group.Host) {
 }
 
 func (m *Machine) watchOne(h group.Host, def *model.Subscription) {
-	if def.Coordinator == m.config.Group && def.Settings.ExpireWhenUnusedIn > 0 && m.state.Subscription(def.ID) == nil {
+	hasTimer := def.Settings.ExpireWhenUnusedIn > 0 || def.Settings.Filter != ""
+	if def.Coordinator == m.config.Group && hasTimer && m.state.Subscription(def.ID) == nil {
 		m.lead.subscription(def.ID)
 		m.advance(h, def.ID)
 	}

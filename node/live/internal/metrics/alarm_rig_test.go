@@ -50,6 +50,8 @@ type workload struct {
 	isAnonymous bool          // that consumer assigns its own partition
 	// prepare runs before the traffic starts.
 	prepare func(r *rig, topic string)
+	// firstCheck is when somebody first asks for the diagnosis.
+	firstCheck time.Duration
 
 	// An incident begins at onset, and must be an alarm with this cause within some time.
 	cause         tapedeckv1.DiagnosisCause
@@ -152,7 +154,7 @@ func (u *run) play(lasts time.Duration) {
 	}
 	var d *tapedeckv1.Diagnosis
 	var alarmAfter time.Duration
-	for time.Sleep(time.Second / 2); u.now() < lasts; time.Sleep(checkEvery) {
+	for time.Sleep(u.firstCheck + time.Second/2); u.now() < lasts; time.Sleep(checkEvery) {
 		d = u.describe()
 		isFalse := d.GetAlarm() && (!isIncident || u.now() < u.onset)
 		isMissed := isIncident && u.now() > u.onset+u.within && (!d.GetAlarm() || d.GetCause() != u.cause)

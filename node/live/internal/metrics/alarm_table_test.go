@@ -24,6 +24,11 @@ const (
 // TestAlarmsOfQuietQueues has the cheap workloads. TestIntegrationAlarmTable runs all of them for an hour.
 func TestAlarmsOfQuietQueues(t *testing.T) { runWorkloads(t, 12*minute, quietQueues()) }
 
+func TestAFilteredSubscriptionThatNobodyAsksAboutLosesNothing(t *testing.T) {
+	runWorkloads(t, 6*minute, []workload{{name: "unwatched", settings: filter("has(attributes.none)"),
+		traffic: every(10, 1), isRunning: never, prepare: retain(2 * minute), firstCheck: 5 * minute}})
+}
+
 func quietQueues() []workload {
 	return []workload{
 		{name: "2 bad jobs among 100", settings: jobQueue, traffic: once(100), handler: failsAt(40, 70),

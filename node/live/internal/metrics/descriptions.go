@@ -18,8 +18,6 @@ const (
 	describedAtOnce = 32
 	// quietFor is how long the description of a subscription without a backlog or series per partition is reused.
 	quietFor = time.Minute
-	// maxDescriptionAge ends the use of a description that cannot be renewed.
-	maxDescriptionAge = 5 * time.Minute
 )
 
 // scraped is a subscription that a scrape reports.
@@ -86,34 +84,20 @@ func (c *descriptions) refresh(ctx context.Context, subscriptions []scraped,
 	var due []int
 	for i, s := range subscriptions {
 		list[i] = known[s.id]
-		if time.Since(list[i].at) > maxDescriptionAge {
+		if time.Since(list[i].at) > MaxResultAge {
 			list[i].result = nil
 		}
 		if s.isDetailed || !list[i].isQuiet() {
 			due = append(due, i)
 		}
 	}
-	slices.SortStableFunc(due, func(a, b int) int { return list[a].askedAt.Compare(list[b].askedAt) })
-
-	next := make(chan int)
-	var workers sync.WaitGroup
-	for range min(describedAtOnce, len(due)) {
-		workers.Go(func() {
-			for i := range next {
-				if isOver(ctx) {
-					continue
-				}
-				began := time.Now()
-				result := describe(ctx, subscriptions[i].ref)
-				list[i].update(result, began, isOver(ctx))
-			}
-		})
-	}
-	for _, i := range due {
-		next <- i
-	}
-	close(next)
-	workers.Wait()
+	turns := OldestFirst{Workers: describedAtOnce, PerCall: 1, IsOver: func() bool { return isOver(ctx) },
+		AskedAt: func(i int) time.Time { return list[i].askedAt }}
+	turns.Renew(due, func(items []int) {
+		i, began := items[0], time.Now()
+		result := describe(ctx, subscriptions[i].ref)
+		list[i].update(result, began, isOver(ctx))
+	})
 
 	byID := make(map[model.SubscriptionID]description, len(list))
 	for i, s := range subscriptions {

@@ -56,7 +56,7 @@ func TestScrapesTakeTurnsAtManySubscriptions(t *testing.T) {
 			t.Errorf("idle subscriptions: %d descriptions after %d requests", got, asked.Load())
 		}
 		hangs = true
-		time.Sleep(maxDescriptionAge + time.Second)
+		time.Sleep(MaxResultAge + time.Second)
 		if got := scrape(); got > 0 {
 			t.Errorf("%d old descriptions are still reported", got)
 		}

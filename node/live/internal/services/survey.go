@@ -2,18 +2,15 @@ package services
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 )
 
 // A cluster can have more subscriptions than one call has time to check. A call therefore starts with those that were
 // asked longest ago, and reports the last verdicts of the rest, so that successive calls find every alarm.
-
-// maxVerdictAge ends the use of a verdict that no call has renewed.
-const maxVerdictAge = 5 * time.Minute
 
 // verdict is the outcome of checking a subscription, a group or a dead-letter topic.
 type verdict struct {
@@ -83,24 +80,14 @@ func (l *lane) run(past map[string]pastVerdict, startUntil time.Time) []*verdict
 		order[i] = i
 		askedAt[i] = past[key].askedAt
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return askedAt[a].Compare(askedAt[b]) })
-
 	verdicts := make([]*verdict, len(l.keys))
-	var checking sync.WaitGroup
-	slots := make(chan struct{}, l.workers)
-	for items := range slices.Chunk(order, l.perCall) {
-		slots <- struct{}{}
-		if !time.Now().Before(startUntil) {
-			break
+	turns := metrics.OldestFirst{Workers: l.workers, PerCall: l.perCall,
+		AskedAt: func(i int) time.Time { return askedAt[i] }, IsOver: func() bool { return !time.Now().Before(startUntil) }}
+	turns.Renew(order, func(items []int) {
+		for i, v := range l.check(items) {
+			verdicts[items[i]] = &v
 		}
-		checking.Go(func() {
-			defer func() { <-slots }()
-			for i, v := range l.check(items) {
-				verdicts[items[i]] = &v
-			}
-		})
-	}
-	checking.Wait()
+	})
 	return verdicts
 }
 
@@ -137,7 +124,7 @@ func (t *tally) addFresh(v verdict) {
 
 func (t *tally) addPast(v pastVerdict, now time.Time) {
 	age := now.Sub(v.askedAt)
-	if age > maxVerdictAge || v.failure != "" {
+	if age > metrics.MaxResultAge || v.failure != "" {
 		t.notReached++
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/node/live/internal/metrics"
 )
 
 // timedLane has items whose checks take a time, and give the verdict that judge returns.
@@ -44,7 +45,7 @@ func TestSuccessiveSurveysFindEveryAlarmAndAreNeverComplete(t *testing.T) {
 		if f := run(); len(f.alarms) != 2 || !slices.Equal(f.unchecked, want) {
 			t.Errorf("the third run finds %v", f)
 		}
-		time.Sleep(maxVerdictAge)
+		time.Sleep(metrics.MaxResultAge)
 		if f := run(); len(f.alarms) != 1 || !strings.Contains(fmt.Sprint(f.unchecked), "no time to check 8") {
 			t.Errorf("a much later run finds %v", f)
 		}

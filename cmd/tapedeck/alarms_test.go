@@ -23,7 +23,7 @@ func TestStatusListsIdleSubscriptionsAndDeadLetters(t *testing.T) {
 	s.ok("", "subscription create jobs.dead/redrive --stuck-after 1s")
 	s.ok("a\nb\n", "pub jobs")
 	s.ok("", "subscription skip jobs/redrive 0/0")
-	s.await("subscription get jobs.dead/redrive", "ALARM")
+	s.await("subscription get jobs.dead/redrive", "It only records")
 	out := s.await("cluster status", "subscription jobs/redrive: ",
 		"DEAD LETTERS WAITING  topic jobs.dead: It holds at most 1 dead letter")
 	if strings.Contains(out, "no alarms") || strings.Contains(out, "jobs.dead/redrive") {

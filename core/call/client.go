@@ -338,6 +338,8 @@ type (
 		// MayOvercount says that the lag can include offsets that have no message for the subscription. It is set only
 		// if there is a lag.
 		MayOvercount bool
+		// IsRedriveRecord says that it is the RedriveSubscription of a dead-letter topic, which nobody need consume.
+		IsRedriveRecord bool
 	}
 	// SubscriptionPartition is one partition's share.
 	SubscriptionPartition struct {

@@ -69,6 +69,16 @@ func TestMoreConsumersAreNoRemedyForAHotKeyOrAHungHandler(t *testing.T) {
 	}
 }
 
+func TestJobsOverTheAckDeadlineAreAdvisedToRaiseIt(t *testing.T) {
+	for cause, isAdvised := range map[string]bool{"timed-out": true, "nacked": false} {
+		s := newSample()
+		s.p.Health.Failed = call.FailedMessage{Present: true, Attempts: 4, For: 2 * time.Minute, Cause: cause}
+		if d := Of(&s.GetSubscriptionResult); strings.Contains(d.Advice, "--ack-deadline") != isAdvised {
+			t.Errorf("%s: %+v", cause, d)
+		}
+	}
+}
+
 func TestOnlyARecentThrottleExplainsABacklog(t *testing.T) {
 	slow, stuck := OfGroup(slowGroup()), OfGroup(stuckGroup())
 	recent, old := Throttle{Principal: "alice", Age: time.Second}, Throttle{Principal: "alice", Age: time.Minute}

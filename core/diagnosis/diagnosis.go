@@ -75,18 +75,23 @@ func WithPush(r *call.GetSubscriptionResult, blockedBy string) Diagnosis {
 	s := newSubject(r)
 	s.pushBlockedBy = blockedBy
 	d := s.diagnose()
-	if concernsHandlers := d.Cause != OK && d.Cause != Paused && d.Cause != Blocked; concernsHandlers && s.locksExpire() {
-		d.Advice = strings.TrimSpace("Locks expire before the share consumers acknowledge their records. " +
-			"Lower max.poll.records, or raise --ack-deadline above the time that one poll's records take. " + d.Advice)
+	if concernsHandlers := d.Cause != OK && d.Cause != Paused && d.Cause != Blocked; concernsHandlers {
+		d.Advice = strings.TrimSpace(s.deadlineAdvice() + d.Advice)
 	}
 	return d
 }
 
-// locksExpire reports whether share consumers are too slow for their locks, which unlike our clients they do not
-// extend by themselves.
-func (s *subject) locksExpire() bool {
+// deadlineAdvice is for consumers that do not extend their leases, as our clients and the push workers do.
+func (s *subject) deadlineAdvice() string {
 	timedOut := func(p call.SubscriptionPartition) bool { return p.Health.Failed.Cause == "timed-out" }
-	return s.settings.ShareGroup != "" && !s.isUnattended() && slices.ContainsFunc(s.Partitions, timedOut)
+	switch {
+	case s.isPush() || s.isAbandoned() || !slices.ContainsFunc(s.Partitions, timedOut):
+		return ""
+	case s.settings.ShareGroup != "":
+		return "Locks expire before the share consumers acknowledge their records. " +
+			"Lower max.poll.records, or raise --ack-deadline above the time that one poll's records take. "
+	}
+	return "Deliveries pass the ack deadline. If one pull's jobs take that long, pull fewer or raise --ack-deadline. "
 }
 
 // finder returns nil if what it looks for does not apply.
@@ -108,7 +113,12 @@ func judge(outcomes, remarks []finder) Diagnosis {
 	return Diagnosis{}
 }
 
-func (s *subject) diagnose() Diagnosis { return withLoss(judge(s.outcomes(), s.remarks()), s.lost()) }
+func (s *subject) diagnose() Diagnosis {
+	if s.IsRedriveRecord && s.isUnattended() { // the topic has alarms for the letters that wait or are lost
+		return Diagnosis{Cause: OK, Summary: "It only records what the clients of earlier releases have redriven."}
+	}
+	return withLoss(judge(s.outcomes(), s.remarks()), s.lost())
+}
 
 // outcomes lists all that raises an alarm, the most urgent first. Losses come last, because they are in the past.
 func (s *subject) outcomes() []finder {

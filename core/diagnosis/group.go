@@ -394,7 +394,8 @@ func (g group) noConsumer() *Diagnosis {
 	oldest, _ := g.worst(0, g.age)
 	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", formatMessages(g.lag()),
 		formatDuration(g.age(oldest)))
-	d.Advice = g.adviseReset() + "Start a consumer, or delete the group if nothing needs it."
+	d.Advice = g.adviseReset() + "Start a consumer, or delete the group if nothing needs it. If one is running, " +
+		"read its log: it leaves the group when a handler takes longer than max.poll.interval.ms."
 	return d
 }
 

@@ -73,7 +73,7 @@ func (s *subject) stoppedIn(partitions ...*call.SubscriptionPartition) *Diagnosi
 // OfPartitions returns an alarm for each partition in which work has stopped. The subscription then has an alarm too.
 func OfPartitions(r *call.GetSubscriptionResult) map[model.Partition]*Diagnosis {
 	s := newSubject(r)
-	if s.health.Pause.Paused || !s.health.Known() {
+	if s.health.Pause.Paused || !s.health.Known() || s.IsRedriveRecord {
 		return nil
 	}
 	found := map[model.Partition]*Diagnosis{}

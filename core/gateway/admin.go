@@ -180,6 +180,7 @@ func (g *Gateway) joinSubscription(rq *request, f subscribed, d *call.Descriptio
 	if now, ok := g.h.Catalog().TopicByID(f.s.Topic); ok {
 		t = now
 	}
+	out.IsRedriveRecord = isRedriveRecord(g.h.Catalog(), t, f.s)
 	left := len(d.Cursors)
 	finish := func() {
 		if left--; left == 0 {

@@ -45,6 +45,13 @@ func (g *Gateway) deadLetterTopic(rq *request, name string, n named,
 	})
 }
 
+func isRedriveRecord(catalog call.Catalog, t *model.Topic, s *model.Subscription) bool {
+	hasLetters := t.WasDeadLetterTopic || catalog.CountDeadLetterSources(t.Name) > 0
+	// The topic leaves its letters to a push or Pub/Sub subscription, whatever its name.
+	mayBeResponsible := s.Alias != "" || s.Settings.Push.URL != ""
+	return s.Name == call.RedriveSubscription && hasLetters && !mayBeResponsible
+}
+
 func (g *Gateway) getRedrive(rq *request, c *call.GetRedrive) {
 	names := partitionsOf("positions", c.Positions)
 	g.deadLetterTopic(rq, c.Topic, names, func(t *model.Topic, passed map[model.Partition]model.Offset) {

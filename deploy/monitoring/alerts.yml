@@ -243,7 +243,7 @@ groups:
           runbook: docs/operations/runbook.md#tapedeckbacklognearretention
       - alert: TapedeckMessagesLost
         expr: >-
-          max by (job, subscription) (tapedeck_subscription_recent_loss{subscription!~".*/(_snapshot[.].*|redrive)"}) == 1
+          max by (job, subscription) (tapedeck_subscription_recent_loss{subscription!~".*/_snapshot[.].*"}) == 1
           or max by (job, group) (tapedeck_consumer_group_recent_loss) == 1
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -279,11 +279,10 @@ groups:
           runbook: docs/operations/runbook.md#tapedecksubscriptionfailing
       - alert: TapedeckSubscriptionFallingBehind
         # The range also bridges gaps while the alert is pending, so the condition must last about five minutes.
-        # Older clients have left subscriptions named redrive, which hold their progress and have no consumer.
         expr: >-
           max by (job, subscription) (max_over_time(
             tapedeck_subscription_alarm{cause=~"too_slow|limit|no_consumer|blocked|behind|retrying|running", subscription!~".*/_snapshot[.].*"}[2m]
-          ) unless max_over_time(tapedeck_subscription_alarm{cause="no_consumer", subscription=~".*/redrive"}[2m])) == 1
+          )) == 1
         for: 7m
         labels: {severity: warning}
         annotations:
@@ -317,6 +316,14 @@ groups:
         annotations:
           summary: "{{ $labels.subscription }} has been paused for too long"
           runbook: docs/operations/runbook.md#tapedecksubscriptionpausedlong
+      - alert: TapedeckConsumerGroupStuck
+        expr: max by (job, group) (tapedeck_consumer_group_alarm{cause=~"stuck|hung"}) == 1
+        for: 1m
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Work has stopped in consumer group {{ $labels.group }}"
+          runbook: docs/operations/runbook.md#tapedeckconsumergroupstuck
       - alert: TapedeckConsumerGroupFallingBehind
         # A group remains for 30 days after its last consumer, so only one that was recently in use lacks a consumer.
         # The ranges of two minutes bridge gaps, so the condition must last about five minutes.

@@ -108,6 +108,8 @@ TapedeckDeadLettersExpiring:
   - ['tapedeck_dead_letter_topic_retention_used_ratio', 0.4+0x200, 0.6+0x200]
 TapedeckDeadLettersLost:
   - ['tapedeck_dead_letter_topic_last_loss_age_seconds', 0+60x200, 60+0x200]
+TapedeckConsumerGroupStuck:
+  - ['tapedeck_consumer_group_alarm{cause="stuck"}', 0+0x200, 1+0x200]
 TapedeckConsumerGroupFallingBehind:
   - ['tapedeck_consumer_group_alarm{cause="too_slow"}', 0+0x200, 1+0x200]
 TapedeckGroupsNearLimit:

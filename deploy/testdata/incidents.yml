@@ -65,13 +65,12 @@ a long pause with an end is no alert:
   firing: {4m: []}
 internal subscriptions have no consumers:
   series:
-    'alarm{cause="no_consumer",subscription="dead/redrive"}': 1x9
     'alarm{cause="no_consumer",subscription="orders/_snapshot.a"}': 1x9
   firing: {8m: []}
 a user's subscription named redrive alerts:
   series:
     'alarm{cause="stuck",subscription="orders/redrive"}': 1x9
-    'alarm{cause="too_slow",subscription="orders/redrive"}': 1x9
+    'alarm{cause="no_consumer",subscription="orders/redrive"}': 1x9
   firing: {8m: [SubscriptionFallingBehind, SubscriptionStuck]}
 a consumer group is too slow, and then its members leave:
   series:

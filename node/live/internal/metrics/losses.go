@@ -23,7 +23,7 @@ func reportBacklogAndLosses(to engine.Sink, r *call.GetSubscriptionResult) {
 		"Messages that retention deleted before they were acknowledged.", "subscription")
 	lost(float64(unhandled.Losses.Count), ref)
 	recent := to.Gauge("tapedeck_subscription_recent_loss", "1 for an hour after a message was lost.", "subscription")
-	recent(engine.One(diagnosis.IsRecentLoss(unhandled.Losses)), ref)
+	recent(engine.One(diagnosis.IsRecentLoss(unhandled.Losses) && !r.IsRedriveRecord), ref)
 	skipped := to.Counter("tapedeck_subscription_discarded_by_skip_total",
 		"Messages that an operator has discarded.", "subscription")
 	skipped(float64(unhandled.DiscardedBySkip), ref)

@@ -73,7 +73,7 @@ func (d *Dispatcher) checkConsumers(ctx context.Context, down outage, timeout ti
 			}
 		}
 		checking.Go(func() { letters = c.checkDeadLetters(ctx, slices.Sorted(maps.Keys(letterTopics))) })
-		all = c.checkSubscriptions(ctx, subscriptions, letterTopics)
+		all = c.checkSubscriptions(ctx, subscriptions)
 	}
 	checking.Wait()
 	all.add(groups)
@@ -125,8 +125,7 @@ func (c consumerCheck) listSubscriptions(ctx context.Context) (listed []listedSu
 	}
 }
 
-func (c consumerCheck) checkSubscriptions(ctx context.Context, all []listedSubscription, letterTopics map[string]bool,
-) findings {
+func (c consumerCheck) checkSubscriptions(ctx context.Context, all []listedSubscription) findings {
 	byCoordinator := map[model.GroupID][]listedSubscription{}
 	for _, s := range all {
 		byCoordinator[s.coordinator] = append(byCoordinator[s.coordinator], s)
@@ -135,8 +134,7 @@ func (c consumerCheck) checkSubscriptions(ctx context.Context, all []listedSubsc
 	for _, id := range slices.Sorted(maps.Keys(byCoordinator)) {
 		list := byCoordinator[id]
 		l := &lane{workers: workersPerLane, perCall: 1, check: func(items []int) []verdict {
-			s := list[items[0]]
-			return []verdict{c.checkSubscription(ctx, s, letterTopics[s.topic])}
+			return []verdict{c.checkSubscription(ctx, list[items[0]])}
 		}}
 		for _, s := range list {
 			l.keys = append(l.keys, fmt.Sprint(s.id))
@@ -146,7 +144,7 @@ func (c consumerCheck) checkSubscriptions(ctx context.Context, all []listedSubsc
 	return c.surveys.subscriptions.run("subscription", lanes, c.startUntil)
 }
 
-func (c consumerCheck) checkSubscription(ctx context.Context, s listedSubscription, readsDeadLetters bool) verdict {
+func (c consumerCheck) checkSubscription(ctx context.Context, s listedSubscription) verdict {
 	switch {
 	case c.down.coordinators[uint64(s.coordinator)]:
 		return verdict{failure: coordinatorDown}
@@ -173,8 +171,6 @@ func (c consumerCheck) checkSubscription(ctx context.Context, s listedSubscripti
 	c.describePush(ctx, r, out)
 	found := out.GetDiagnosis()
 	switch {
-	case found.GetAlarm() && readsDeadLetters && isIdleRedriveRecord(&r.Subscription, found):
-		return verdict{}
 	case found.GetAlarm():
 		alarm := alarmOf(tapedeckv1.AlarmKind_ALARM_KIND_SUBSCRIPTION, found, r.Description.Unhandled.Losses)
 		alarm.Subscription = s.ref
@@ -185,16 +181,6 @@ func (c consumerCheck) checkSubscription(ctx context.Context, s listedSubscripti
 		return verdict{failure: progressUnknown}
 	}
 	return verdict{}
-}
-
-// isIdleRedriveRecord reports whether a subscription of a dead-letter topic is a call.RedriveSubscription whose alarm
-// says only that nobody consumes it. The topic's own alarms cover the letters that wait or are lost.
-func isIdleRedriveRecord(s *model.Subscription, found *tapedeckv1.Diagnosis) bool {
-	isIdle := found.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_NO_CONSUMER ||
-		found.GetCause() == tapedeckv1.DiagnosisCause_DIAGNOSIS_CAUSE_LOST
-	// The topic leaves its letters to a push or Pub/Sub subscription, whatever its name.
-	mayBeResponsible := s.Alias != "" || s.Settings.Push.URL != ""
-	return s.Name == call.RedriveSubscription && isIdle && !mayBeResponsible
 }
 
 // alarmOf ranks a diagnosis by its loss if it has one, whatever has caused that.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/internal/audit"
 	"github.com/tapedeck/tapedeck/core/internal/backup"
 	"github.com/tapedeck/tapedeck/core/internal/nodelimit"
@@ -57,6 +58,9 @@ func (s *Shard) Audit() *AuditReport {
 	return a
 }
 
+// BlankMachine returns a new machine like that of a replica, for a check of its snapshots.
+func (s *Shard) BlankMachine(id model.GroupID) group.Machine { return s.blank(s.byGroup[id].g.group) }
+
 func (s *Shard) auditGroups(a *audit.Report) {
 	claims, candidates, shares := 0, 0, make([]*nodelimit.Share, len(s.members))
 	for i, m := range s.members {
@@ -64,6 +68,7 @@ func (s *Shard) auditGroups(a *audit.Report) {
 		m.r.Audit(a)
 		a.Require("a leader that is not settled is awake", m.awake || !m.r.IsLeader() || m.r.Settled())
 		a.SetTimer(s.now.Mono, m.wakeAt)
+		a.SetProposals(m.r.Uncommitted() > 0)
 		m.machine.Audit(a)
 		if m.backup != nil {
 			m.backup.Audit(a)

@@ -8,6 +8,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/probe"
+	"github.com/tapedeck/tapedeck/core/replica"
 )
 
 // Config is one shard's: fixed for the run. Nothing in it is read by apply.
@@ -38,6 +39,8 @@ type Config struct {
 	Choice choice.Func
 	// Probe counts the points that are passed; nil: nobody does.
 	Probe probe.Func
+	// ObserveRead lets the simulator check linearizable reads; nil: nobody does.
+	ObserveRead replica.ReadObserver
 	// MaxVersion is the highest cluster version that the node supports; 0: compat.Latest.
 	// Tests and the simulator set it to compat.Floor to model the previous release.
 	MaxVersion compat.Version

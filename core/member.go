@@ -160,7 +160,7 @@ func (s *Shard) addMember(d definition, l *replica.Loader) error {
 		WindowEntries: lim.WindowEntries, WindowBytes: lim.WindowBytes,
 		InflightMessages: lim.InflightMessages, InflightBytes: lim.InflightBytes,
 		UncommittedBytes: lim.UncommittedBytes, SplitBytes: lim.StraightBytes, Choice: s.cfg.Choice,
-		Probe: s.cfg.Probe, InTransit: m.inTransit, Liveness: &s.heartbeats,
+		Probe: s.cfg.Probe, ObserveRead: s.cfg.ObserveRead, InTransit: m.inTransit, Liveness: &s.heartbeats,
 		TransferLeadership: m.transferLeadership,
 		Restore:            func(s *pb.Snapshot) error { return m.incoming.restore(m, s) }},
 		l, m.machine, raftServices{m}, m)

@@ -36,6 +36,7 @@ const (
 	// A replica.
 	WindowEmptied  Site = "window-emptied"  // the log window keeps nothing that is applied
 	ProposalDenied Site = "proposal-denied" // a proposal is denied
+	ProposalsLost  Site = "proposals-lost"  // queued proposals are lost, and the leader starts afresh
 	CommitWaits    Site = "commit-waits"    // a write of the commit index alone waits for the disk
 
 	// A partition.
@@ -60,7 +61,7 @@ func Sites() map[Site]uint64 {
 		CheckpointNow: 1024, MarkNow: 4, PacketEnds: 4, TellNow: 4, AnswersReversed: 4, GroupsReversed: 4,
 		CopyEndsEarly: 4, HandOver: 64, HandOverInMove: 4,
 		AppendInPieces: 16, SnapshotInPieces: 2, RecordInParts: 8,
-		WindowEmptied: 64, ProposalDenied: 16, CommitWaits: 4,
+		WindowEmptied: 64, ProposalDenied: 16, ProposalsLost: 32, CommitWaits: 4,
 		PublishThrottled: 16, EarlyRefused: 4, RollNow: 16, ReadStored: 4, ReadOneBatch: 4,
 		AnswerLost: 64, AskedAgain: 8, LeaderUnknown: 16, CatalogFetched: 4, PullOne: 4,
 	}

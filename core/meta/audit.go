@@ -44,8 +44,18 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.Equal("indexed groups", len(s.index.group), len(s.groups))
 	a.Equal("partitions", partitions, partitionGroups)
 	a.Require("the totals match the lists", s.totals.equal(s.recount()))
+	a.AwaitsEntry("a metadata request", len(m.pending) > 0)
 	a.HeldCalls += len(m.pending) + len(m.barriers)
 	a.Pending("metadata requests", len(m.pending)+len(m.barriers))
+}
+
+// Contents returns the entries, for the simulator's check of snapshots.
+func (l *producerList) Contents() any {
+	var entries []producer
+	for _, c := range l.chunks {
+		entries = append(entries, c.entries...)
+	}
+	return []any{entries, l.entries, l.names}
 }
 
 func hasOwner(s *state, hidden *model.Topic) bool {

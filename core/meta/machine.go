@@ -20,7 +20,7 @@ const retryAfter = 100 * time.Millisecond
 
 // Machine is meta's replicated state with the leader's waiting requests.
 type Machine struct {
-	state *state
+	state *state `snapshot:"+"`
 
 	// Leader-only memory. Entries are applied in the order they were proposed
 	// in, so pending is a queue; sequences rise over the machine's life.

@@ -47,13 +47,13 @@ type state struct {
 	groupConfigs  []*model.GroupConfig // by name
 
 	// The rest is not replicated.
-	index              indexes
-	totals             totals
-	names              nameLimits
-	diff               Diff
-	definitionsVersion uint64
+	index              indexes    `snapshot:"-"`
+	totals             totals     `snapshot:"-"`
+	names              nameLimits `snapshot:"-"`
+	diff               Diff       `snapshot:"-"`
+	definitionsVersion uint64     `snapshot:"-"`
 	// shared marks the lists that a reader may hold. Their next change copies them.
-	shared struct{ topics, subscriptions, groups bool }
+	shared struct{ topics, subscriptions, groups bool } `snapshot:"-"`
 }
 
 // indexes find by key what the sorted lists hold; rebuilt at restore.

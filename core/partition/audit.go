@@ -112,6 +112,27 @@ func (t *producers) audit(a *audit.Report) {
 	}
 }
 
+// Contents returns the producers and the fences in order, for the simulator's check of snapshots.
+func (t *producers) Contents() any {
+	list, fences := t.idle.unpacked(), t.fences.unpacked()
+	for p := t.oldest; p != nil; p = p.newer {
+		plain := *p
+		plain.ring = slices.Concat(p.ring[p.head:], p.ring[:p.head])
+		plain.head, plain.older, plain.newer = 0, nil, nil
+		list = append(list, plain)
+	}
+	return [][]producer{list, fences}
+}
+
+func (l *packed) unpacked() (list []producer) {
+	for _, b := range l.blocks {
+		for _, e := range b.entries {
+			list = append(list, *l.get(e.id))
+		}
+	}
+	return list
+}
+
 func (l *leader) audit(a *audit.Report) {
 	var waiting, idempotent, tracked, fresh int
 	for _, p := range l.live() {
@@ -129,5 +150,7 @@ func (l *leader) audit(a *audit.Report) {
 	a.AtMost("early batches", len(l.early), maxAllEarly)
 	a.AtMost("bytes of early batches", l.earlyBytes, maxEarlyBytes)
 	flags := audit.Count(l.broken, l.trimming, l.expiring, l.shortening)
+	a.AwaitsEntry("a partition's leader", len(l.live())+flags+len(l.forgetting) > 0)
+	a.AwaitsEntry("a transfer", len(l.transfers.proposed) > 0 || l.transfers.reserved || l.transfers.sentAll)
 	a.Pending("partition proposals", len(l.live())+len(l.early)+flags)
 }

@@ -69,7 +69,7 @@ func set[T comparable](v *T, to T) {
 // Machine is one replica of a partition; it implements group.Machine.
 type Machine struct {
 	cfg  Config
-	st   state
+	st   state `snapshot:"+"`
 	hot  hot
 	lead *leader // nil unless leading
 

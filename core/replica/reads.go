@@ -24,8 +24,21 @@ type reads struct {
 
 // read is a request of the machine or, if done is set, a call of Confirm.
 type read struct {
-	ref  group.Ref
-	done func(leading bool)
+	ref    group.Ref
+	done   func(leading bool)
+	served func(index uint64) // see ReadObserver
+}
+
+// ReadObserver is told of each linearizable read when it arrives, and returns a function that takes the index at which
+// it is served.
+type ReadObserver func(g model.GroupID) (served func(index uint64))
+
+func (q *reads) add(r *Replica, x read) {
+	if r.cfg.ObserveRead != nil {
+		x.served = r.cfg.ObserveRead(r.cfg.Group.ID)
+	}
+	q.waiting = append(q.waiting, x)
+	r.s.Touched(r.cfg.Group.ID)
 }
 
 func (q *reads) idle() bool { return len(q.running) == 0 }
@@ -36,8 +49,7 @@ func (r *Replica) ReadIndex(ref group.Ref) {
 		r.s.Reply(ref, r.host.NotLeader())
 		return
 	}
-	r.reads.waiting = append(r.reads.waiting, read{ref: ref})
-	r.s.Touched(r.cfg.Group.ID)
+	r.reads.add(r, read{ref: ref})
 }
 
 // Confirm is ReadIndex for callers other than the machine.
@@ -46,8 +58,7 @@ func (r *Replica) Confirm(done func(leading bool)) {
 		done(false)
 		return
 	}
-	r.reads.waiting = append(r.reads.waiting, read{done: done})
-	r.s.Touched(r.cfg.Group.ID)
+	r.reads.add(r, read{done: done})
 }
 
 func (q *reads) confirmed(r *Replica, rs raft.ReadState) {
@@ -65,6 +76,9 @@ func (q *reads) advance(r *Replica) {
 		done := q.running
 		q.running, q.known = nil, false
 		for _, x := range done {
+			if x.served != nil {
+				x.served(q.index)
+			}
 			if x.done != nil {
 				x.done(true)
 				continue

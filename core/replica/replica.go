@@ -34,7 +34,8 @@ type Config struct {
 	UncommittedBytes int
 	SplitBytes       int // from which an entry is a piece of its own in what goes to the journal; 0: wire.SplitBytes
 	Choice           choice.Func
-	Probe            probe.Func // may be nil
+	Probe            probe.Func   // may be nil
+	ObserveRead      ReadObserver // may be nil
 	// InTransit reports whether data sent to a node may still arrive over a slow link. The first
 	// call for a transfer sets *mark, which starts at 0. If it is nil, late data counts as lost.
 	InTransit func(node model.NodeID, mark *uint64) bool
@@ -530,23 +531,28 @@ func (r *Replica) propose() {
 	}
 	es := r.proposals
 	r.proposals = nil
+	bytes := 0
+	for _, e := range es {
+		bytes += len(e.GetData())
+	}
+	// With nothing else under way, this is what a machine sees if it loses an entry with its term, and leads again.
+	isLost := r.uncommitted == bytes && r.cfg.Choice.Rare(choice.ProposalsLost)
 	self := uint64(r.cfg.Self)
-	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}); err != nil {
-		// Dropped as a whole: leadership was just lost. A leader's proposals raft has no
-		// reason to drop, since none are made while it hands over. Were it to find one,
-		// what the machine keeps ahead of apply is void, and it starts afresh.
-		r.observe()
-		if r.leading {
-			r.stopLeading()
-			for _, e := range es {
-				r.uncommitted = max(0, r.uncommitted-len(e.GetData()))
-			}
-			// What the machine proposes at its start could be dropped for the same reason,
-			// in this very step, without end: it waits until time has passed.
-			r.yieldUntil = max(r.yieldUntil, r.s.Now().Add(r.cfg.Heartbeat))
-			r.leading = true
-			r.machine.LeaderStart(r.host)
-		}
+	if !isLost && r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &self, To: &self, Entries: es}) == nil {
+		return
+	}
+	// Dropped as a whole: leadership was just lost. A leader's proposals raft has no
+	// reason to drop, since none are made while it hands over. Were it to find one,
+	// what the machine keeps ahead of apply is void, and it starts afresh.
+	r.observe()
+	if r.leading {
+		r.stopLeading()
+		r.uncommitted = max(0, r.uncommitted-bytes)
+		// What the machine proposes at its start could be dropped for the same reason,
+		// in this very step, without end: it waits until time has passed.
+		r.yieldUntil = max(r.yieldUntil, r.s.Now().Add(r.cfg.Heartbeat))
+		r.leading = true
+		r.machine.LeaderStart(r.host)
 	}
 }
 

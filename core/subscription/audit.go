@@ -35,6 +35,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.AtMost("coordinator requests", len(l.waits), m.config.Waiting)
 	a.Require("acks and leases wait only for a proposal",
 		(l.acking || len(l.acks) == 0) && (l.leasing || len(l.leases) == 0))
+	a.AwaitsEntry("a coordinator's leader", len(l.pending) > 0 || l.acking || l.leasing)
 	a.HeldCalls += len(l.waits)
 	a.Pending("coordinator requests", len(l.waits)+pulls)
 	a.Pending("coordinator proposals", len(l.pending)+audit.Count(l.acking, l.leasing))
@@ -44,6 +45,7 @@ func (m *Machine) Audit(a *audit.Report) {
 func (ls *leadSubscription) audit(a *audit.Report, st *state.Subscription) {
 	a.Pending("membership changes", len(ls.parked)+len(ls.joins)+len(ls.leaves)+audit.Count(ls.busy != 0))
 	a.Pending("dead letters", len(ls.burials))
+	ls.auditFlags(a)
 	if st == nil {
 		a.Pending("state of deleted subscriptions", 1)
 		return
@@ -56,6 +58,18 @@ func (ls *leadSubscription) audit(a *audit.Report, st *state.Subscription) {
 		ls.delivery.audit(a)
 	}
 	ls.auditTimers(a, st)
+}
+
+func (ls *leadSubscription) auditFlags(a *audit.Report) {
+	a.AwaitsEntry("a change of a subscription", ls.busy != 0)
+	a.AwaitsEntry("a discard", ls.discarding)
+	a.AwaitsEntry("a circuit breaker", ls.breaker.isResetting || ls.breaker.unattributed.proposed > 0)
+	for _, s := range ls.sessions { // order: see audit.Report
+		a.AwaitsEntry("a session", s.ending || s.record.proposed > 0)
+	}
+	for _, b := range ls.burials { // order: see audit.Report
+		a.AwaitsEntry("a dead letter", b.busy)
+	}
 }
 
 // auditTimers checks that sessions and an unused subscription end without further requests.
@@ -86,6 +100,7 @@ func (d *orderedDelivery) auditLeases(a *audit.Report) {
 		delivered := max(mem.delivered, part.Cursor())
 		a.Require("only delivered messages are leased", mem.leased <= delivered)
 		a.Require("pulls go on within the delivered messages", mem.position <= delivered)
+		a.AwaitsEntry("the expiry of an ordered lease", mem.lapsing)
 		for i := 0; i < len(mem.leases) && !mem.lapsing; i++ {
 			a.Deadline("an ordered lease", mem.leases[i].deadline, commitTime)
 		}
@@ -94,4 +109,8 @@ func (d *orderedDelivery) auditLeases(a *audit.Report) {
 
 func (d *sharedDelivery) auditLeases(a *audit.Report) {
 	a.Deadline("a shared lease", d.deadline(nil), commitTime)
+	for p := range model.Partition(len(d.st.Partitions())) {
+		part := d.noted(p)
+		a.AwaitsEntry("the expiry of a shared lease", part.notes.timers.HasExpiring(part.Leases()))
+	}
 }

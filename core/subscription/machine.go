@@ -29,7 +29,7 @@ type Config struct {
 // Machine is one coordinator group.
 type Machine struct {
 	config Config
-	state  *state.State
+	state  *state.State `snapshot:"+"`
 	weight weight
 	lead   *lead // nil: not leading
 	// lastAsk numbers asks of other groups over all leaderships of this replica.
@@ -39,7 +39,7 @@ type Machine struct {
 
 	deadLetters [len(causeNames)]uint64 // completed by this replica as the leader
 
-	groups     *consumergroup.Machine
+	groups     *consumergroup.Machine `snapshot:"+"`
 	groupsHost groupsHost
 }
 

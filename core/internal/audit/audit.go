@@ -5,7 +5,7 @@
 // must end after the clients stop. The simulator audits a node every 256 steps, or every 16 in a
 // contract. Coverage and mutation testing exclude the audits' own code.
 //
-// When you add a queue, counter or index to core, add it to its package's audit.go.
+// When you add a queue, counter, index or "in progress" flag to core, add it to its package's audit.go.
 package audit
 
 import (
@@ -27,7 +27,8 @@ type Report struct {
 	// Compactions counts the passes that hold one of the node's slots.
 	Compactions int
 
-	now, wakeAt model.Mono // see SetTimer
+	now, wakeAt  model.Mono // see SetTimer
+	hasProposals bool       // see SetProposals
 }
 
 func record(finding *string, text string) { *finding = max(*finding, text) }
@@ -71,6 +72,18 @@ func (r *Report) Now() model.Mono { return r.now }
 func (r *Report) Deadline(what string, at model.Mono, retry time.Duration) {
 	if r.wakeAt > max(at, r.now.Add(retry)) {
 		record(&r.Inconsistent, fmt.Sprintf("no timer is set for %s, which is due in %v", what, at.Sub(r.now)))
+	}
+}
+
+// SetProposals tells AwaitsEntry whether the state machine that is audited next has proposed an entry that it has not
+// applied.
+func (r *Report) SetProposals(hasProposals bool) { r.hasProposals = hasProposals }
+
+// AwaitsEntry checks a leader's flag that only the apply of its own entry clears. Such a flag stops timers and their
+// checks, so one that stays set would go unnoticed.
+func (r *Report) AwaitsEntry(what string, isSet bool) {
+	if isSet && !r.hasProposals {
+		record(&r.Inconsistent, what+" waits for an entry, but none is proposed")
 	}
 }
 

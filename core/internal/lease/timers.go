@@ -235,6 +235,15 @@ func (ts *Timers) find(o model.Offset) note {
 // IsExpiring reports whether the return of a leased message has been proposed.
 func (ts *Timers) IsExpiring(o model.Offset) bool { return ts.find(o).isExpiring }
 
+// HasExpiring reports whether any leased message IsExpiring.
+func (ts *Timers) HasExpiring(t *View) (found bool) {
+	ts.each(t, func(_ Range, r *run[slot], n *note) bool {
+		found = r.value.state.Expires() && n.isExpiring
+		return !found
+	})
+	return found
+}
+
 // Since returns when a leased message's timer started.
 func (ts *Timers) Since(o model.Offset) model.Mono { return ts.find(o).since }
 

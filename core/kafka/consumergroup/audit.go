@@ -17,12 +17,16 @@ func (g *consumerGroup) audit(a *audit.Report, leading bool) {
 		}
 		if leading {
 			a.Require("each member of a group has a session", m.expires != 0)
+			a.AwaitsEntry("an eviction", m.evicting)
 			a.Deadline("the session of a group member", m.expires, 0)
 		}
 	}
 	a.AtMost("measured offsets of a consumer group", len(g.progress.partitions), len(g.offsets))
 	if g.uses != nil {
 		a.Equal("offsets of a consumer group with a time of use", len(g.uses.lastUse), len(g.offsets))
+	}
+	if g.changes != nil {
+		a.Equal("offsets of a consumer group with a time of change", len(g.changes), len(g.offsets))
 	}
 	if leading {
 		a.Deadline("the offsets of a consumer group", g.timers.sweepAt, 0)

@@ -25,7 +25,7 @@ type Config struct {
 // Machine holds the consumer groups of one coordinator.
 type Machine struct {
 	config Config
-	state  state
+	state  state `snapshot:"+"`
 	lead   *lead // nil: not leading
 }
 
@@ -257,6 +257,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	a.Require("each principal is charged for its consumer groups", maps.Equal(m.state.owned, recounted.owned))
 	if l := m.lead; l != nil {
 		a.AtMost("consumer group requests", len(l.waits), m.config.Waiting)
+		a.AwaitsEntry("a consumer group request", len(l.proposed) > 0)
 		a.HeldCalls += len(l.waits)
 		a.Pending("consumer group requests", len(l.waits)+len(l.proposed)+
 			audit.Sum(m.state.groups, func(g *consumerGroup) int { return len(g.timers.waiting) }))

@@ -47,9 +47,9 @@ type consumerGroup struct {
 	topics          []namedTopic // by ID: at least those that are held or in a target
 
 	// The leader's memory.
-	timers   groupTimers
-	planner  planner
-	progress progress
+	timers   groupTimers `snapshot:"-"`
+	planner  planner     `snapshot:"-"`
+	progress progress    `snapshot:"-"`
 }
 
 type member struct {
@@ -61,11 +61,11 @@ type member struct {
 	consumer                     *consumerState // nil in a classic group
 
 	// The leader's memory.
-	expires  model.Mono // 0: its session has not started
-	due      model.Mono // when it is evicted unless it has revoked or joined as it was asked to; 0: never
-	evicting bool       // its eviction is proposed
+	expires  model.Mono `snapshot:"-"` // 0: its session has not started
+	due      model.Mono `snapshot:"-"` // when it is evicted unless it has revoked or joined as it was asked to; 0: never
+	evicting bool       `snapshot:"-"` // its eviction is proposed
 	// confirmedEpoch is the last epoch that it has sent while that was its current one.
-	confirmedEpoch int32
+	confirmedEpoch int32 `snapshot:"-"`
 }
 
 // Approximate sizes in memory, without strings.

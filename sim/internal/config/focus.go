@@ -63,7 +63,8 @@ func (f *focused) reset() {
 	f.Harm = HarmOptions{Replay: m.Harm.Replay, MixedSettings: m.Harm.MixedSettings, StopDelay: m.Harm.StopDelay / 4}
 	f.Load = LoadOptions{Operations: int(f.Safety/time.Second) * random.Pick(s, 15, 40), Producers: 1,
 		Keys: m.Load.Keys, Payload: m.Load.Payload, Session: random.Pick(s, time.Second, time.Second, 2*time.Second),
-		Restart: m.Load.Restart, Contract: m.Load.Contract, Pace: random.Pick(s, 3, 6), Brief: 1}
+		AckDeadline: random.Pick(s, time.Second, time.Second, 2*time.Second),
+		Restart:     m.Load.Restart, Contract: m.Load.Contract, Pace: random.Pick(s, 3, 6), Brief: 1}
 	if f.oneIn(12) {
 		f.Load.Brief = 0
 	}

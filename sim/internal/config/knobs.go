@@ -133,6 +133,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive), numberKnob("secured", &l.Secured),
 		numberKnob("lookups", &l.Lookups), numberKnob("tail", &l.Tail), numberKnob("pubsub", &l.PubSub),
 		numberKnob("rivals", &l.Rivals), numberKnob("payload", &l.Payload), durationKnob("session", &l.Session),
+		durationKnob("ack_deadline", &l.AckDeadline),
 		numberKnob("restart", &l.Restart), numberKnob("filtered", &l.Filtered), numberKnob("wanted", &l.Wanted),
 		numberKnob("filter", &l.Filter), numberKnob("scattered", &l.Scattered), numberKnob("compressed", &l.Compressed),
 		numberKnob("invalid", &l.Invalid), durationKnob("min_lag", &l.MinLag), numberKnob("minority", &l.Minority),

@@ -74,7 +74,7 @@ type NetworkOptions struct {
 type DiskOptions struct {
 	MinSync, MaxSync   time.Duration // of a journal write with its sync
 	MinWrite, MaxWrite time.Duration // of a segment write or a read
-	Stall              random.Rate   // probability that an fsync takes StallFor
+	Stall              random.Rate   // probability that an fsync, or other work of the disk, takes StallFor
 	StallFor           time.Duration
 	TornTail           random.Rate // probability that a crash keeps part of the queued journal writes
 }
@@ -148,16 +148,18 @@ type LoadOptions struct {
 	Latecomers int // clients per topic that create a subscription during the run, at the end or at a time
 	Payload    int // maximum payload size in bytes
 	Session    time.Duration
-	Restart    random.Rate // probability that a consumer crashes and restarts at each step
-	Filtered   int         // subscriptions per topic that have a filter
-	Wanted     int         // a filter matches one in this many messages; 0: messages have no tags
-	Filter     int         // variant of the filter expression
-	Scattered  int         // one in this many batches goes to a random node instead of the leader; 0: none
-	Compressed int         // producers per topic that compress; if not 0, another client sends malformed batches
-	Contract   int         // the contract that is checked after the run, from 1; 0: none
-	Progress   int         // 1: a drawn workload checks afterwards that work gets done
-	Prefetch   int         // 1: most consumers with handlers prefetch by time, and give back what waits too long
-	Pauses     int         // 1: subscriptions are paused for short times
+	// AckDeadline is that of the subscriptions with the timeout Session; 0: the same.
+	AckDeadline time.Duration
+	Restart     random.Rate // probability that a consumer crashes and restarts at each step
+	Filtered    int         // subscriptions per topic that have a filter
+	Wanted      int         // a filter matches one in this many messages; 0: messages have no tags
+	Filter      int         // variant of the filter expression
+	Scattered   int         // one in this many batches goes to a random node instead of the leader; 0: none
+	Compressed  int         // producers per topic that compress; if not 0, another client sends malformed batches
+	Contract    int         // the contract that is checked after the run, from 1; 0: none
+	Progress    int         // 1: a drawn workload checks afterwards that work gets done
+	Prefetch    int         // 1: most consumers with handlers prefetch by time, and give back what waits too long
+	Pauses      int         // 1: subscriptions are paused for short times
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
 	// of actions of its own; 0: the usual intervals and mix.
 	Pace  int
@@ -475,9 +477,10 @@ func drawLoad(s *random.Stream, o *Options) {
 		Producers:  random.Pick(s, 1, 2, 3), Plain: random.Pick(s, 0, 1),
 		Subscriptions: random.Pick(s, 1, 2), Consumers: random.Pick(s, 1, 2, 3), Raw: random.Pick(s, 0, 1, 2),
 		Readers: random.Pick(s, 0, 1), Seekers: random.Pick(s, 0, 1), Describers: random.Pick(s, 0, 1),
-		Payload: random.Pick(s, 16, 200, 2000),
-		Session: random.Pick(s, time.Second, 2*time.Second, 5*time.Second),
-		Restart: random.Pick[random.Rate](s, 0, 20, 100),
+		Payload:     random.Pick(s, 16, 200, 2000),
+		Session:     random.Pick(s, time.Second, 2*time.Second, 5*time.Second),
+		AckDeadline: random.Pick(s, time.Second, time.Second, 2*time.Second, 5*time.Second),
+		Restart:     random.Pick[random.Rate](s, 0, 20, 100),
 	}
 }
 
@@ -490,3 +493,6 @@ func FromTape(t random.Tape) Options {
 
 // MaxMarkAfter is the longest idle time before a sync mark that a seed draws.
 const MaxMarkAfter = time.Second
+
+// Deadline returns the ack deadline of the subscriptions.
+func (l *LoadOptions) Deadline() time.Duration { return cmp.Or(l.AckDeadline, l.Session) }

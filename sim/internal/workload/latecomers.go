@@ -16,7 +16,7 @@ func (r *Runner) startLatecomer(topic string, number int) {
 	c := r.NewClient(fmt.Sprintf("latecomer%d.%s", number, topic))
 	q := &call.CreateSubscriptionCall{Topic: topic, Name: fmt.Sprintf("late%d", number),
 		Settings: model.SubscriptionSettings{SessionTimeout: r.World.Opts.Load.Session,
-			AckDeadline: r.World.Opts.Load.Session}}
+			AckDeadline: r.World.Opts.Load.Deadline()}}
 	c.later(c.rand.Between(r.World.Opts.Safety/8, r.World.Opts.Safety*3/4), func() {
 		if r.healed {
 			return

@@ -337,7 +337,7 @@ func (r *Runner) setup() string {
 			r.Refs = append(r.Refs, t.Name+"/"+name)
 			qs = append(qs, &call.CreateSubscriptionCall{Topic: t.Name, Name: name,
 				Settings: model.SubscriptionSettings{SessionTimeout: r.World.Opts.Load.Session,
-					AckDeadline: r.World.Opts.Load.Session, Filter: r.World.Opts.Load.FilterOf(i)}})
+					AckDeadline: r.World.Opts.Load.Deadline(), Filter: r.World.Opts.Load.FilterOf(i)}})
 		}
 	}
 	return r.All(c, 30*time.Second, "setup", append(append(qs, r.workSetup()...), r.shareSetup()...)...)

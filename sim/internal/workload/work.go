@@ -40,9 +40,10 @@ func (r *Runner) fails(w *config.WorkOptions, at call.PartitionOffset) bool {
 func (r *Runner) workSetup() (qs []call.Client) {
 	for i := range r.World.Opts.Work {
 		w, t := &r.World.Opts.Work[i], &r.World.Opts.Topics[0]
-		lease := cmp.Or(w.Lease, r.World.Opts.Load.Session)
-		s := model.SubscriptionSettings{SessionTimeout: lease, AckDeadline: lease,
-			KeyOrdered: w.KeyOrdered, MaxInFlightMember: w.MemberLimit, MaxInFlight: w.Limit, MaxAttempts: w.Attempts,
+		load := &r.World.Opts.Load
+		s := model.SubscriptionSettings{SessionTimeout: cmp.Or(w.Lease, load.Session),
+			AckDeadline: cmp.Or(w.Lease, load.Deadline()),
+			KeyOrdered:  w.KeyOrdered, MaxInFlightMember: w.MemberLimit, MaxInFlight: w.Limit, MaxAttempts: w.Attempts,
 			MinBackoff: 20 * time.Millisecond, MaxBackoff: time.Second}
 		if w.WithoutBreaker {
 			s.CircuitBreaker = model.Off

@@ -53,6 +53,7 @@ type Invariants struct {
 	compaction compactionChecks
 	transfers  map[model.GroupID]transferProgress
 	histories  map[model.GroupID]uint64 // see forgetLostHistory
+	restored   map[model.GroupID]uint64 // the last index of checkSnapshot
 	// AuditEvery is the number of steps between audits; 0: defaultAuditEvery.
 	AuditEvery int
 	steps      int // since the last audit
@@ -122,6 +123,7 @@ func newInvariants(w *World) *Invariants {
 		powerLoss: newPowerLossChecks(w.Opts.Seed), compaction: newCompactionChecks(), losses: newLossChecks(w),
 		transfers: map[model.GroupID]transferProgress{},
 		histories: map[model.GroupID]uint64{},
+		restored:  map[model.GroupID]uint64{},
 		seen:      make([]map[model.GroupID]*lastLook, w.Opts.Nodes)}
 }
 
@@ -324,6 +326,7 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 	if view.Applied%stateEvery == 0 {
 		snapshot := view.Machine.Snapshot()
 		n.checkStored(compat.OfSnapshot(view.Group, snapshot))
+		v.checkSnapshot(n, view, snapshot)
 		hash := xxhash.Sum64(snapshot)
 		v.judge(n, v.watch.Applied(view.Group, view.Replica, view.Applied, hash))
 	}

@@ -174,7 +174,8 @@ func (n *Node) config() node.Config {
 	o := &n.World.Opts
 	cfg := core.Config{Self: n.ID, Seed: n.rand.Uint64(), Timing: o.Timing, Limits: o.Limits,
 		Coordinators: o.Coordinators, Choice: n.World.choose, Placement: n.placement(),
-		MaxVersion: n.Release, Unpack: n.unpack, Pack: n.pack, Workers: computeWorkers, Probe: n.passes}
+		MaxVersion: n.Release, Unpack: n.unpack, Pack: n.pack, Workers: computeWorkers, Probe: n.passes,
+		ObserveRead: n.readArrives}
 	cfg.Peers, cfg.Join, cfg.AwaitCluster = n.configurePeers(), n.usesJoin(), true
 	return node.Config{Core: cfg, FS: n.fs, Journal: n.Engine, ObjectStore: n.World.Objects.forNode(),
 		NewDisk: model.DiskID(n.rand.Uint64() | 1), Random: n.Boot, Notice: n.notice, ReserveBytes: n.reserveBytes(),
@@ -451,6 +452,10 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 	if name.Kind == node.LaneCheckpoint {
 		at += n.slowed(n.World.Disks.Near(o.MinSync, o.MaxSync))
 	}
+	// Unlike a Delay, a stall comes before the work has any effect, so the other lanes overtake it.
+	if name.Kind != node.LaneCompute && n.World.stalls.Hit(stallRate(name.Kind, o.Stall)) {
+		at += o.StallFor
+	}
 	if name.Kind != node.LaneRead && name.Kind != node.LaneCompute {
 		l := n.lanes[name]
 		if l == nil {
@@ -461,6 +466,14 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 		l.last = at
 	}
 	n.schedule((*Node).doWork, taskArgs{at: at, lane: name, work: work, io: true})
+}
+
+// stallRate makes up for the syncs of segments being far rarer than writes.
+func stallRate(kind node.LaneKind, ofWrites random.Rate) random.Rate {
+	if kind == node.LaneSync {
+		return 30 * ofWrites
+	}
+	return ofWrites
 }
 
 func (n *Node) doWork(t taskArgs) {

@@ -90,7 +90,9 @@ func (w *World) checkPlacement(cluster uint64, cat call.Catalog) {
 	p.version = cat.Version()
 	var causes []byte
 	for _, g := range cat.Groups() {
-		if old := p.groups[g.ID]; old != nil && old.Change != g.Change {
+		if old := p.groups[g.ID]; old == nil && !severalEntries {
+			w.checkNewGroup(cat, g)
+		} else if old != nil && old.Change != g.Change {
 			w.checkFinishedChange(old, g)
 			w.checkStartedChange(old, g, p.takeManual(cat, g, severalEntries))
 		}

@@ -154,7 +154,9 @@ func (n *Node) samplePowerLoss(change simdisk.Discard) {
 	if kind.file == "segments" {
 		kind.extension = path.Ext(change.Name)
 	}
-	if !c.admit(kind, cost, int(w.Loop.Ran)) {
+	// A new manifest declares that all segments are durable, whatever lane is still syncing them.
+	overtakesWork := change.Op == "rename" && kind.file == "MANIFEST" && n.hasSegmentWork()
+	if !overtakesWork && !c.admit(kind, cost, int(w.Loop.Ran)) {
 		return
 	}
 
@@ -168,6 +170,15 @@ func (n *Node) samplePowerLoss(change simdisk.Discard) {
 		w.Violate(survivesPowerLoss, "%s: after %s %s, with %s on disk: %v",
 			n.ID, change.Op, change.Name, kind.mode.name, err)
 	}
+}
+
+func (n *Node) hasSegmentWork() bool {
+	for name, l := range n.lanes { // order: any will do
+		if name.Kind != node.LaneCheckpoint && l.last > n.World.Loop.Now {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRecovery starts a node on a copy of the directory, and returns the first promise that it breaks.

@@ -32,6 +32,7 @@ type World struct {
 
 	tape       *random.Reader // the decisions that are given; nil: none
 	Disks      *random.Stream // delays of disk work
+	stalls     *random.Stream // of the lanes
 	links      *random.Stream // client links
 	Crashes    *random.Stream // what a crash keeps
 	Invariants *Invariants
@@ -95,6 +96,7 @@ func New(o config.Options, see View) *World {
 		Trace:   newTrace(see.Line),
 		Probes:  map[string]int{},
 		Disks:   play.Stream(o.Seed, "disks"),
+		stalls:  play.Stream(o.Seed, "stalls"),
 		links:   play.Stream(o.Seed, "client links"),
 		Crashes: play.Stream(o.Seed, "crashes"),
 		Harms:   play.Stream(o.Seed, "harm"),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,9 +15,13 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the output seen into the scenario files")
 
 func TestScenarios(t *testing.T) {
-	files, err := filepath.Glob("*.txt")
+	files, err := filepath.Glob("*/*.txt")
+	files = slices.DeleteFunc(files, func(file string) bool { return filepath.Dir(file) == "bugs" })
 	if err != nil || len(files) < 60 {
 		t.Fatalf("found %d scenario files (%v), want at least 60", len(files), err)
+	}
+	if unsorted, _ := filepath.Glob("*.txt"); len(unsorted) > 0 {
+		t.Errorf("move %v into the folder of its subject", unsorted)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".txt"), func(t *testing.T) { replay(t, file) })

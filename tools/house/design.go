@@ -12,7 +12,7 @@ import (
 var (
 	testName     = regexp.MustCompile(`\b(Test|Fuzz)[A-Z]\w*`)
 	packageName  = regexp.MustCompile(`^\s*([a-z][\w/-]*): `)
-	scenarioName = regexp.MustCompile(`\bscenarios/\w+\.txt`)
+	scenarioName = regexp.MustCompile(`\bscenarios/[\w/]+\.txt`)
 )
 
 // design checks the package map in docs/internals/packages.md: it lists every package except

@@ -14,6 +14,10 @@ export const examples = {
     import.meta.glob<string>("../examples/*.txt", { query: "?raw", import: "default", eager: true }),
   ),
   "Tapedeck's test suite": titled(
-    import.meta.glob<string>("../../../scenarios/*.txt", { query: "?raw", import: "default", eager: true }),
+    import.meta.glob<string>(["../../../scenarios/*/*.txt", "!../../../scenarios/bugs/*"], {
+      query: "?raw",
+      import: "default",
+      eager: true,
+    }),
   ),
 };

@@ -7,7 +7,6 @@ NODES    ?= 3
 TIME     ?= 30s
 SCENARIO ?= random
 STARTS   ?= 1
-SAMPLE   ?= 1
 
 # Seeds that `make test` and `make race-seeds` sweep.
 TEST_SEEDS ?= 1..20
@@ -48,7 +47,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -231,9 +230,6 @@ replay: ## measure exact replay with the example application's bugs and those pl
 
 coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000 SWEEP=flags
 	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) $(SWEEP)
-
-mutate: ## test 50 random mutations of core, node and disk and list the survivors: SAMPLE=1 MUTATE=flags
-	$(GO) run ./tools/mutate -sample $(SAMPLE) $(MUTATE)
 
 check-million: build ## check a history of a million operations and print time and memory
 	@f=$$(mktemp) && bin/tapedeck-sim draw --operations 1000000 "$$f" && bin/tapedeck-sim check "$$f"; \

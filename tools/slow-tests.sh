@@ -27,7 +27,7 @@ slow_tests="$slow_computing|$slow_processes"
 # make test skips these packages as a whole, because they take long to compile and run.
 # Tests of the test tools and benchmarks:
 slow_packages='./bench/... ./internal/testkit/... ./sim/internal/contract ./tools/chaos/... ./tools/handlertest/...
-	./tools/apicheck ./tools/lint ./tools/mutate/...'
+	./tools/apicheck ./tools/lint'
 # Tests that run whole clusters:
 slow_packages="$slow_packages ./cmd/internal/apply ./node/live/pubsub ./node/live/internal/authtest
 	./node/live/internal/metrics ./node/live/internal/kafkaapi ./node/live/internal/pusher ./sim/apptest"

@@ -3,7 +3,7 @@
 //
 // An audit recomputes counters and indexes, checks limits and lists the work in progress, all of which
 // must end after the clients stop. The simulator audits a node every 256 steps, or every 16 in a
-// contract. Coverage and mutation testing exclude the audits' own code.
+// contract. Coverage excludes the audits' own code.
 //
 // When you add a queue, counter, index or "in progress" flag to core, add it to its package's audit.go.
 package audit

@@ -167,7 +167,17 @@ func (g group) absence(p *call.GroupPartition) time.Duration {
 	return p.Progress.UnattendedFor
 }
 
-func (g group) isAbandoned(p *call.GroupPartition) bool { return g.absence(p) >= patience(p) }
+func (g group) isAbandoned(p *call.GroupPartition) bool {
+	return g.absence(p) >= patience(p) && !g.wasLeftStuck(p)
+}
+
+// wasLeftStuck reports whether a partition was stuck when its consumer left, as one with a hung handler does by itself.
+// The last commit can have followed the last poll.
+func (g group) wasLeftStuck(p *call.GroupPartition) bool {
+	absence := g.absence(p)
+	stuckFor := min(g.age(p), p.Progress.UnchangedFor) - absence
+	return absence > 0 && absence < call.MaxExcuse && stuckFor >= call.StuckAfter-call.NoticeAfter
+}
 
 // describeMember returns a member's ID with its host.
 func (g group) describeMember(id string) string {
@@ -226,7 +236,11 @@ func (g group) unreadable() *Diagnosis {
 
 // endlessRebalance has the cause Hung, because a rebalance waits for the members' handlers to end.
 func (g group) endlessRebalance() *Diagnosis {
-	if g.Health.RebalancingFor < call.AlarmAfter {
+	limit := call.StuckAfter // the lag may be only the job that it waits for
+	if g.lag() >= call.MinMessages {
+		limit = call.AlarmAfter
+	}
+	if g.Health.RebalancingFor < limit {
 		return nil
 	}
 	d := &Diagnosis{Cause: Hung, Duration: g.Health.RebalancingFor, Member: model.MemberID(g.Health.Awaited),
@@ -351,6 +365,10 @@ func (g group) stuck(p *call.GroupPartition, count int) *Diagnosis {
 		d.Advice = "Read the consumer's log. It may fail or hang at any message of the partition, or have skipped " +
 			"these after a restart because of auto.offset.reset=latest."
 	}
+	if g.wasLeftStuck(p) {
+		d.Advice = "Its consumer has left the group, as a client does when a handler outlasts max.poll.interval.ms. " +
+			g.adviseReset() + d.Advice
+	}
 	return d
 }
 
@@ -386,8 +404,8 @@ func (g group) noConsumer() *Diagnosis {
 			"for it with `tapedeck group delete-offsets %s %s`.", groupArgument(g.Name), p.Topic)
 		isRead := func(other call.GroupPartition) bool { return other.Topic == p.Topic && other.Member != "" }
 		if slices.ContainsFunc(g.Partitions, isRead) {
-			d.Advice = "The group has not rebalanced since the partition was added. Start one more consumer, with a new " +
-				"group.instance.id if the members have one. With auto.offset.reset=latest, it skips the waiting records."
+			d.Advice = "The group has not rebalanced since the partition was added. Stop its consumers. " + g.adviseReset() +
+				"Then start them again."
 		}
 		return d
 	}
@@ -395,7 +413,7 @@ func (g group) noConsumer() *Diagnosis {
 	d.Summary = fmt.Sprintf("No consumer is a member or commits, with %s waiting for up to %s.", formatMessages(g.lag()),
 		formatDuration(g.age(oldest)))
 	d.Advice = g.adviseReset() + "Start a consumer, or delete the group if nothing needs it. If one is running, " +
-		"read its log: it leaves the group when a handler takes longer than max.poll.interval.ms."
+		"read its log."
 	return d
 }
 

@@ -22,10 +22,10 @@ type consumer struct {
 	isBehind      bool
 }
 
-// hasRates reports whether the windows show all of a consumer's work. One that begins before the backlog would take the
-// burst that made it for a steady rate.
+// hasRates reports whether the windows show all of a consumer's work, and no idle time before the backlog. One that
+// commits once for each poll takes all that has arrived, so its next backlog begins a moment after its window.
 func (c consumer) hasRates() bool {
-	return c.window <= c.ageAtCommit() && c.unmeasuredAgo >= c.quietFor+c.window
+	return c.window <= c.ageAtCommit()+call.NoticeAfter && c.unmeasuredAgo >= c.quietFor+c.window
 }
 
 // ageAtCommit leaves out the time since the last commit, which depends on how often a consumer commits.
@@ -76,7 +76,7 @@ type Period struct {
 func PublishPeriods(d *call.GroupDescription) iter.Seq2[*call.GroupPartition, Period] {
 	return func(yield func(*call.GroupPartition, Period) bool) {
 		for p, c := range (group{d}).partitionsBehind {
-			period := Period{d.Health.Now - model.Wall(c.quietFor), call.PublishWindow(p.Progress.Window, c.ageAtCommit())}
+			period := Period{d.Health.Now - model.Wall(c.quietFor), call.PublishWindow(call.RateWindow, c.ageAtCommit())}
 			if p.Progress.Window > 0 && c.hasRates() && !yield(p, period) {
 				return
 			}

@@ -68,6 +68,17 @@ func TestOfGroup(t *testing.T) {
 			d.State, d.Members = call.GroupEmpty, nil
 			p.Member, p.Progress.UnchangedFor, p.Progress.UnattendedFor = "", 70*time.Second, 25*time.Second
 		}, NoConsumer, false, "No consumer is a member or commits"},
+		{"a hung consumer has left", func(d *description, p *partition) {
+			d.State, d.Members = call.GroupEmpty, nil
+			p.Member, p.Progress.UnchangedFor, p.Progress.UnattendedFor = "", 895*time.Second, 10*time.Minute
+		}, Stuck, true, "stuck at offset 2"},
+		{"a rebalance holds up a backlog", func(d *description, _ *partition) {
+			d.Health.RebalancingFor = time.Minute
+		}, Hung, true, "A rebalance has not ended"},
+		{"a rebalance waits for the only job", func(d *description, p *partition) {
+			d.Health.RebalancingFor = 3 * time.Minute
+			p.Offset, p.Progress.UnchangedFor = 99, 4*time.Minute
+		}, Behind, false, "1 message to commit"},
 		{"catching up", func(_ *description, p *partition) { flows(p, 60, 30) }, Behind, false,
 			"2 messages/s are committed and 1 published, so it catches up in 40s."},
 		{"a commit across a recovery's gap", func(_ *description, p *partition) {
@@ -153,6 +164,16 @@ func TestTheAdviceForAnUnreadTopicIsASafeCommand(t *testing.T) {
 		if got := OfGroup(d).Advice; !strings.Contains(got, want) {
 			t.Errorf("%s: %s", name, got)
 		}
+	}
+}
+
+func TestTheAdviceKeepsAPartitionWithoutACommitFromBeingSkipped(t *testing.T) {
+	d := stuckGroup()
+	d.Name, d.Members = "mail", nil
+	p := &d.Partitions[0]
+	p.Member, p.Offset, p.Backlog.Start, p.Progress.UnattendedFor = "", call.NoOffset, 90, time.Hour
+	if got := OfGroup(d).Advice; !strings.HasPrefix(got, "First run `tapedeck group reset mail orders 3:90`") {
+		t.Error(got)
 	}
 }
 

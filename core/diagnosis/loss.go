@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -37,24 +38,39 @@ func (g group) lost() *Diagnosis {
 	return d
 }
 
-// adviseReset returns what must precede the start of a consumer whose committed offset has been deleted, or "".
+// adviseReset returns what must precede the start of a consumer that would find no valid offset, or "".
 func (g group) adviseReset() string {
+	// The log's start moves on, so it is not given as an offset.
+	deleted := g.resetArguments("earliest --partitions ", func(p *call.GroupPartition) (string, bool) {
+		return fmt.Sprint(p.Partition), p.Offset >= 0 && model.Offset(p.Offset) < p.LogStart
+	})
+	missing := g.resetArguments("", func(p *call.GroupPartition) (string, bool) {
+		return fmt.Sprintf("%d:%d", p.Partition, FirstWaiting(p)), p.Offset < 0 && Waiting(p) > 0
+	})
+	if deleted == "" && missing == "" {
+		return ""
+	}
+	return fmt.Sprintf("First run `tapedeck group reset %s %s`, or a consumer with auto.offset.reset=latest skips the "+
+		"waiting records. ", groupArgument(g.Name), cmp.Or(deleted, missing))
+}
+
+// resetArguments lists the partitions without a member that need a reset, of the first topic that has any.
+func (g group) resetArguments(prefix string, describe func(*call.GroupPartition) (item string, isNeeded bool)) string {
 	var topic string
-	var partitions []string
-	for i := range g.Partitions {
-		p := &g.Partitions[i]
-		isDeleted := p.Located != nil && p.Offset >= 0 && model.Offset(p.Offset) < p.LogStart
-		if isDeleted && p.Member == "" && (topic == "" || topic == p.Topic) {
+	var items []string
+	for p := range GroupPartitions(g.GroupDescription) {
+		if p.Located == nil || p.Member != "" || (topic != "" && topic != p.Topic) {
+			continue
+		}
+		if item, isNeeded := describe(p); isNeeded {
 			topic = p.Topic
-			partitions = append(partitions, fmt.Sprint(p.Partition))
+			items = append(items, item)
 		}
 	}
 	if topic == "" {
 		return ""
 	}
-	return fmt.Sprintf("First run `tapedeck group reset %s %s earliest --partitions %s`, or a consumer with "+
-		"auto.offset.reset=latest skips the remaining records too. ", groupArgument(g.Name), topic,
-		strings.Join(partitions, ","))
+	return topic + " " + prefix + strings.Join(items, ",")
 }
 
 func ofLosses(l call.LostMessages, handled, scope string) *Diagnosis {

@@ -47,6 +47,7 @@ type workload struct {
 	settings    func(*settings) // of a shared subscription
 	isPush      bool
 	commitEvery time.Duration // it makes the consumer a Kafka group
+	takesAll    bool          // that consumer commits only when it has handled all that its last poll has found
 	isAnonymous bool          // that consumer assigns its own partition
 	// prepare runs before the traffic starts.
 	prepare func(r *rig, topic string)
@@ -305,7 +306,14 @@ func (c *groupConsumer) consume(ctx context.Context) {
 		member = c.joinAs(member)
 		defer c.call(&call.LeaveGroup{GroupMemberRef: member})
 	}
+	polledTo := 0
 	for commitAt := c.now(); ctx.Err() == nil; {
+		if c.takesAll && c.position < polledTo {
+			c.handle(ctx, c.position)
+			c.position++
+			continue
+		}
+		polledTo = c.publishedCount()
 		if c.now() >= commitAt {
 			commitAt = c.now() + c.commitEvery
 			c.call(&call.CommitOffsets{GroupMemberRef: member,

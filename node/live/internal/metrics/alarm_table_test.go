@@ -94,6 +94,8 @@ func healthyWorkloads() []workload {
 		{name: "group, bursts", commitEvery: 5 * second, traffic: every(900, 240), handler: takes(2 * second)},
 		{name: "group, commits every 4 minutes", commitEvery: 4 * minute, traffic: every(3, 1)},
 		{name: "group, 3-minute records", commitEvery: second, traffic: every(240, 1), handler: takes(3 * minute)},
+		{name: "group, bursts, a commit for each poll", commitEvery: second, takesAll: true,
+			traffic: during(900, 8, every(1, 12)), handler: takes(2 * second)},
 		{name: "group, deploys of 30 s", commitEvery: 5 * second, traffic: every(3, 1), handler: takes(second),
 			isRunning: periodically(5*minute, 270*second)},
 		{name: "group without members, every 4 minutes", commitEvery: 5 * second, isAnonymous: true,
@@ -140,6 +142,8 @@ func incidents() []workload {
 		{name: "group, a bad record", commitEvery: 5 * second, handler: outage, cause: stuck, within: 315 * second},
 		{name: "group, a quarter of the capacity", commitEvery: 5 * second, traffic: every(1, 1),
 			handler: afterOnset(result{takes: 4 * second}), cause: tooSlow, within: 100 * second},
+		{name: "group, half of the capacity, a commit for each poll", commitEvery: second, takesAll: true,
+			traffic: every(3, 1), handler: afterOnset(result{takes: 6 * second}), cause: tooSlow, within: 4 * minute},
 		{name: "group, 80% of the capacity", commitEvery: 5 * second, traffic: every(8, 1),
 			handler: afterOnset(result{takes: 10 * second}), cause: tooSlow, within: 15 * minute},
 	}

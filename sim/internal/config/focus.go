@@ -145,7 +145,13 @@ func (f *focused) work(shared bool) {
 }
 
 func (f *focused) orderedWork() { f.work(false) }
-func (f *focused) sharedWork()  { f.work(true) }
+
+func (f *focused) sharedWork() {
+	f.work(true)
+	if f.oneIn(2) { // most of its timers end in a proposal
+		f.Choices[choice.ProposalsLost] = random.Pick[uint64](f.s, 8, 16)
+	}
+}
 
 func (f *focused) seeks() {
 	l := &f.Load

@@ -110,7 +110,8 @@ func (o *Options) diskKnobs() []Knob {
 	d := &o.Disk
 	return []Knob{durationKnob("min_sync", &d.MinSync), durationKnob("max_sync", &d.MaxSync),
 		durationKnob("min_write", &d.MinWrite), durationKnob("max_write", &d.MaxWrite),
-		numberKnob("stall", &d.Stall), durationKnob("stall_for", &d.StallFor), numberKnob("torn_tail", &d.TornTail)}
+		numberKnob("stall", &d.Stall), numberKnob("sync_stall", &d.SyncStall),
+		durationKnob("stall_for", &d.StallFor), numberKnob("torn_tail", &d.TornTail)}
 }
 
 func (o *Options) clockKnobs() []Knob {

@@ -75,6 +75,7 @@ type DiskOptions struct {
 	MinSync, MaxSync   time.Duration // of a journal write with its sync
 	MinWrite, MaxWrite time.Duration // of a segment write or a read
 	Stall              random.Rate   // probability that an fsync, or other work of the disk, takes StallFor
+	SyncStall          random.Rate   // the same for a sync of segments, which is far rarer
 	StallFor           time.Duration
 	TornTail           random.Rate // probability that a crash keeps part of the queued journal writes
 }
@@ -428,7 +429,8 @@ func drawWeather(s *random.Stream, o *Options) {
 		MinSync: 100 * time.Microsecond, MaxSync: s.Between(time.Millisecond, 20*time.Millisecond),
 		MinWrite: 20 * time.Microsecond, MaxWrite: s.Between(100*time.Microsecond, 10*time.Millisecond),
 		Stall: random.Pick[random.Rate](s, 0, 10, 100), StallFor: s.Between(50*time.Millisecond, 500*time.Millisecond),
-		TornTail: random.Pick[random.Rate](s, 0, 5000, 9000),
+		SyncStall: random.Pick[random.Rate](s, 0, 2000, 5000),
+		TornTail:  random.Pick[random.Rate](s, 0, 5000, 9000),
 	}
 	o.Clock = ClockOptions{
 		MaxOffset: random.Pick(s, 0, 50*time.Millisecond, 10*time.Second),

@@ -164,7 +164,7 @@ func (m *Nemesis) Stop() {
 	w.Net.HealAll(w.IDs)
 	w.Net.Loss, w.Net.Duplicate, w.Net.Reorder, w.Net.Burst, w.Net.Damage = 0, 0, 0, 0, 0
 	w.Opts.Network.ClientLossOfRequest, w.Opts.Network.ClientLossOfReply = 0, 0
-	w.Opts.Disk.Stall = 0
+	w.Opts.Disk.Stall, w.Opts.Disk.SyncStall = 0, 0
 	w.Objects.Heal()
 	for _, n := range w.Nodes {
 		n.Slow = false

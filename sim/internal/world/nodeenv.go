@@ -453,7 +453,11 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 		at += n.slowed(n.World.Disks.Near(o.MinSync, o.MaxSync))
 	}
 	// Unlike a Delay, a stall comes before the work has any effect, so the other lanes overtake it.
-	if name.Kind != node.LaneCompute && n.World.stalls.Hit(stallRate(name.Kind, o.Stall)) {
+	stall := o.Stall
+	if name.Kind == node.LaneSync {
+		stall = o.SyncStall
+	}
+	if name.Kind != node.LaneCompute && n.World.stalls.Hit(stall) {
 		at += o.StallFor
 	}
 	if name.Kind != node.LaneRead && name.Kind != node.LaneCompute {
@@ -466,14 +470,6 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 		l.last = at
 	}
 	n.schedule((*Node).doWork, taskArgs{at: at, lane: name, work: work, io: true})
-}
-
-// stallRate makes up for the syncs of segments being far rarer than writes.
-func stallRate(kind node.LaneKind, ofWrites random.Rate) random.Rate {
-	if kind == node.LaneSync {
-		return 30 * ofWrites
-	}
-	return ofWrites
 }
 
 func (n *Node) doWork(t taskArgs) {

@@ -16,6 +16,10 @@ func (m *Message) AckAndWait(ctx context.Context) error {
 	if m.from == nil {
 		return fromModel(model.Errorf(model.FailedPrecondition, "the message was not received from a subscription"), false)
 	}
+	if m.from.interception != nil {
+		return fromModel(model.Errorf(model.FailedPrecondition,
+			"sqlstore acks the message after the commit, so its handler cannot wait for the ack"), false)
+	}
 	return m.from.ackAndWait(ctx)
 }
 

@@ -13,6 +13,7 @@ type batching struct {
 	maxMessages int
 	wait        time.Duration // see WithBatchWait
 	concurrency int
+	isPartial   bool         // a batch has one partition, and its handler may leave messages for later; see runPartial
 	floor       atomic.Int64 // see session.Consumer.BatchFloor
 }
 
@@ -75,6 +76,9 @@ func (q *scheduler) untilBatch() time.Duration {
 // maxBatchKeys leaves each goroutine its share of the partitions, unless the user has asked for full batches. With a
 // goroutine for each partition, a slow batch then delays only its own.
 func (q *scheduler) maxBatchKeys() int {
+	if q.batch.isPartial {
+		return 1
+	}
 	if q.batch.wait > 0 {
 		return len(q.ready)
 	}

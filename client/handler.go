@@ -70,6 +70,8 @@ type callScope struct {
 	s       *Subscriber
 	handler *handler
 	ctx     context.Context
+	// interception is set, in place of s and handler, for a message whose Ack and Nack are only recorded.
+	interception *interception
 }
 
 type heldNack struct {
@@ -348,6 +350,10 @@ func (r *receipt) noteSettled(isAcked bool) {
 }
 
 func (r *receipt) ack() {
+	if r.interception != nil {
+		r.interception.record(clientinfo.Settlement{IsAcked: true})
+		return
+	}
 	r.s.mu.Lock()
 	defer r.s.settle()
 	if r.told {
@@ -392,6 +398,10 @@ func (r *receipt) followsNack() bool {
 }
 
 func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
+	if r.interception != nil {
+		r.interception.record(clientinfo.Settlement{IsNacked: true, Delay: delay, Detail: detail})
+		return
+	}
 	r.s.mu.Lock()
 	defer r.s.settle()
 	if r.told || r.isAckHeld {
@@ -410,6 +420,10 @@ func (r *receipt) nack(delay time.Duration, detail call.NackDetail) {
 const maxLease = 10 * time.Minute
 
 func (r *receipt) extend(by time.Duration) {
+	if r.interception != nil {
+		r.interception.original.Extend(by)
+		return
+	}
 	if by <= r.s.cfg.session.SessionTimeout {
 		by = 0 // the lease could end before the next heartbeat
 	}

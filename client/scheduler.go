@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,12 +43,13 @@ type scheduler struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	ready   []job
-	blocked map[orderKey][]job // has an entry for each key with a ready or running job
+	blocked map[orderKey][]job         // has an entry for each key with a ready or running job
+	delays  map[orderKey]time.Duration // how long a running key stays blocked after its task; see putBack
 	closed  bool
 }
 
 func newScheduler(batch *batching) *scheduler {
-	q := &scheduler{batch: batch, blocked: map[orderKey][]job{}}
+	q := &scheduler{batch: batch, blocked: map[orderKey][]job{}, delays: map[orderKey]time.Duration{}}
 	q.changed.L = &q.mu
 	return q
 }
@@ -109,7 +111,27 @@ func (q *scheduler) next(t *task) bool {
 	return true
 }
 
+// putBack returns messages of a running task to the front of their key's queue. The key then waits for the delay.
+func (q *scheduler) putBack(j job, delay time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.blocked[j.key] = slices.Insert(q.blocked[j.key], 0, j)
+	if delay > 0 {
+		q.delays[j.key] = delay
+	}
+}
+
 func (q *scheduler) release(key orderKey) {
+	if delay, isDelayed := q.delays[key]; isDelayed {
+		delete(q.delays, key)
+		time.AfterFunc(delay, func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			q.release(key)
+			q.wakeOne()
+		})
+		return
+	}
 	waiting := q.blocked[key]
 	if len(waiting) == 0 {
 		delete(q.blocked, key)
@@ -128,11 +150,13 @@ func popJob(jobs *[]job) job {
 
 // orderKey returns the order that the subscription's mode requires for a message. Batches keep
 // the order of whole partitions, because one key's messages are rarely adjacent.
-func (c *subscriberConfig) orderKey(d *session.Delivery, batched bool) orderKey {
+func (c *subscriberConfig) orderKey(d *session.Delivery, batch *batching) orderKey {
 	switch {
+	case batch != nil && batch.isPartial:
+		return orderKey{ordered: true, partition: d.Partition}
 	case c.concurrency <= 1:
 		return orderKey{ordered: true} // order of arrival
-	case !c.session.Shared, batched && c.session.KeyOrdered:
+	case !c.session.Shared, batch != nil && c.session.KeyOrdered:
 		return orderKey{ordered: true, partition: d.Partition}
 	case c.session.KeyOrdered && len(d.Message.Key) > 0:
 		return orderKey{ordered: true, partition: d.Partition, key: string(d.Message.Key)}
@@ -146,6 +170,7 @@ func (s *Subscriber) schedule(ctx context.Context, q *scheduler) error {
 	if batched {
 		limit = 0 // all
 	}
+	hasOneKey := s.cfg.concurrency <= 1 && (!batched || !q.batch.isPartial)
 	var jobs []job
 	for {
 		ds, err := s.take(ctx, limit)
@@ -153,11 +178,11 @@ func (s *Subscriber) schedule(ctx context.Context, q *scheduler) error {
 			return err
 		}
 		for len(ds) > 0 {
-			key, n := s.cfg.orderKey(&ds[0], batched), 1
-			if s.cfg.concurrency <= 1 { // all messages have one key
+			key, n := s.cfg.orderKey(&ds[0], q.batch), 1
+			if hasOneKey {
 				n = len(ds)
 			}
-			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], batched) == key {
+			for (key.ordered || batched) && n < len(ds) && s.cfg.orderKey(&ds[n], q.batch) == key {
 				n++
 			}
 			j := job{key: key, ds: ds[:n:n]}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 // A delivery shows that its own partition's row is behind the broker. An idle partition has no delivery, so a worker
@@ -37,16 +38,24 @@ func (w *worker) catchUp(ctx context.Context) error {
 		return nil //nolint:nilerr // an idle worker outlasts an outage of the broker or the database
 	}
 	for _, m := range all {
-		end, err := w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
-		if err == nil && end < m.cursor.Offset {
-			err = w.pass(ctx, m.cursor, end, m.cursor.Offset)
-		}
-		// After a fence, the partition's owner is filling the gap.
-		if err != nil && !errors.Is(err, ErrFenced) && !errors.Is(err, errBlocked) {
+		err := w.catchUpPartition(ctx, m)
+		// After a fence or at a lock, another worker is filling the gap.
+		if err != nil && !errors.Is(err, ErrFenced) && !errors.Is(err, errLocked) && !errors.Is(err, errBlocked) {
 			return err
 		}
 	}
 	return nil
+}
+
+func (w *worker) catchUpPartition(ctx context.Context, m missing) error {
+	if w.s.isKeyOrdered {
+		return w.catchUpKeyOrdered(ctx, m)
+	}
+	end, err := w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
+	if err == nil && end < m.cursor.Offset {
+		err = w.pass(ctx, m.cursor, end, m.cursor.Offset)
+	}
+	return err
 }
 
 // findMissing reads the rows after the cursors. An ack follows its commit, so a row is then normally not behind.
@@ -58,7 +67,7 @@ func (w *worker) findMissing(ctx context.Context) ([]missing, error) {
 	if err := w.start(ctx, sub); err != nil {
 		return nil, err
 	}
-	if w.follows.Load() {
+	if w.follows.Load() && !w.s.isKeyOrdered {
 		return nil, nil
 	}
 	rows, err := w.s.readRows(ctx)
@@ -69,7 +78,7 @@ func (w *worker) findMissing(ctx context.Context) ([]missing, error) {
 	for _, p := range sub.GetPartitions() {
 		row := rows[int64(p.GetPartition())]
 		isIdle := p.GetLag() == 0 // otherwise the next delivery fills the gap
-		if isIdle && uint64(row.next) < p.GetCursor() {
+		if (isIdle || w.s.isKeyOrdered) && uint64(row.next) < p.GetCursor() {
 			cursor := &client.Message{
 				Topic:      w.s.topic,
 				Partition:  p.GetPartition(),
@@ -88,7 +97,7 @@ func (w *worker) watch(ctx context.Context) error {
 		if err := w.catchUp(ctx); err != nil {
 			return err
 		}
-		if !sleep(ctx, checkInterval) {
+		if !clientinfo.Sleep(ctx, checkInterval) {
 			return nil
 		}
 	}
@@ -97,6 +106,9 @@ func (w *worker) watch(ctx context.Context) error {
 // reportBlocked tells the operator how to move the row from its offset past a fetched message that has failed.
 func (w *worker) reportBlocked(ctx context.Context, m *client.Message, from uint64, cause error) error {
 	s := w.s
+	if s.isKeyOrdered {
+		_ = s.raiseRow(ctx, m.Partition, from) // for the statement below; if this fails, the next report does it
+	}
 	row, err := s.readRow(ctx, s.db, int64(m.Partition))
 	if err == nil && row == nil {
 		// A later partition's row was rolled back with its first message, and the statement below needs it.

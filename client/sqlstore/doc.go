@@ -9,8 +9,11 @@
 //	begin
 //	  move the row from offset o to o+1, if it is at o and not of a later generation
 //	  what the message asks for
+//	  the same for the partition's next messages, if any are waiting
 //	commit
 //	ack
+//
+// A key-ordered subscription also has a table of the offsets after that row; see key_ordered.go.
 //
 // Duties and invariants:
 //   - The row is the truth, the broker's cursor follows it: a message is acked
@@ -19,6 +22,10 @@
 //     found to be applied.
 //   - Row and handler are in this order: the row's lock is held while the handler
 //     works, so two members never apply the same message.
+//   - No member waits for that lock with its other partitions, and the server ends the
+//     transaction of a frozen one after Config.IdleTimeout.
+//   - A failure uses an attempt only if the database still works. A transaction whose
+//     outcome is unknown is repeated, and the row then tells.
 //   - A generation only rises in the row. A member that lost its partition and does
 //     not know yet is fenced as soon as the new owner has seen a message: it gets
 //     ErrFenced, its transaction is rolled back, and nothing is acked.
@@ -35,9 +42,9 @@
 //   - Rows name the subscription's id. One that was deleted and made again under
 //     its name does not go on with them: that is ErrReplaced.
 //
-// Only effects in the same database are covered. It works with any database whose
-// transactions isolate at READ COMMITTED or above and which locks a row that it
-// updates: SQLite, PostgreSQL, MySQL. No driver is imported here.
+// Only effects in the same database are covered. It detects PostgreSQL, MySQL, MariaDB
+// and SQLite. In ordered mode it also works with another database whose transactions isolate
+// at READ COMMITTED or above and which locks a row that it updates. No driver is imported here.
 //
 // Offsets count messages of a partition from 0; ranges are [from, to).
 package sqlstore

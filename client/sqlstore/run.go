@@ -13,6 +13,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 const (
@@ -23,32 +24,35 @@ const (
 	fillAtOnce = 500
 	// fillWait is how long a fetch waits for messages that must be there.
 	fillWait = time.Second
+	// lockedPause is how long a partition waits before it tries again for a lock that another worker holds.
+	lockedPause = time.Second
 )
 
-// Open makes a Store of a subscription that exists, and its table.
+// Open makes a Store of a subscription that exists, and its tables.
 func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store, error) {
 	r, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: cfg.Subscription})
 	if err != nil {
 		return nil, err
-	}
-	if r.GetMode() == tapedeckv1.Mode_MODE_SHARED {
-		return nil, fmt.Errorf("subscription %s uses shared mode; sqlstore requires ordered mode",
-			cfg.Subscription)
 	}
 	cfg.SubscriptionID = r.GetSubscriptionId()
 	s, err := New(db, cfg)
 	if err != nil {
 		return nil, err
 	}
+	if err := s.adoptMode(ctx, r); err != nil {
+		return nil, err
+	}
 	return s, s.Init(ctx)
 }
 
-// Run applies the subscription's messages one after the other, each partition in
-// order, and acks them after their commits. It ends with nil when ctx ends, and
-// with the first error of the handler, the database or the subscription; what was
-// not committed comes again, so Run may be called again. A member that is fenced
-// joins again by itself. Of options, WithConcurrency lets partitions be worked on
-// side by side, each in a transaction of its own.
+// Run applies the subscription's messages in its order, and acks them after their commits.
+// A transaction takes waiting messages of one partition, up to Config.MaxBatch or for 100 ms.
+// WithConcurrency lets partitions be worked on side by side. A member that is fenced joins again by itself.
+//
+// A message uses an attempt if the handler fails or nacks it, or if its commit fails while the database works.
+// Run ends with nil when ctx ends, and with the first error of the handler, the database or the subscription;
+// what was not committed comes again, so Run may be called again. With client.WithContinueOnError,
+// it goes on after a message's failure.
 //
 // Run also fetches and applies the messages that the broker has passed and the database lacks, as after a restore.
 // It checks for them when it starts and every ten seconds. The handler's error on such a message goes to
@@ -88,11 +92,6 @@ type worker struct {
 	marker  atomic.Pointer[rowState] // the start marker as last seen
 }
 
-// handlerError tells the handler's errors from those of the store.
-type handlerError struct{ error }
-
-func (e handlerError) Unwrap() error { return e.error }
-
 // run is one membership.
 func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error {
 	sub, err := w.c.Subscribe(ctx, w.s.cfg.Subscription, opts...)
@@ -103,31 +102,50 @@ func (w *worker) run(ctx context.Context, opts []client.SubscriberOption) error 
 	if err != nil {
 		return err
 	}
+	if err := w.s.adoptMode(ctx, state); err != nil {
+		return err
+	}
 	if err := w.start(ctx, state); err != nil {
 		return err
+	}
+	if w.s.isKeyOrdered {
+		// No delivery shows that earlier messages of its key are missing.
+		if err := w.catchUp(ctx); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
 	watching.Go(func() { cancel(w.watch(ctx)) })
-	err = sub.Run(ctx, func(ctx context.Context, m *client.Message) error {
-		err := w.handle(ctx, m)
-		var failed handlerError
-		switch {
-		case err == nil || ctx.Err() != nil:
-		case errors.Is(err, errBlocked):
-			m.NackWithError(checkInterval, err)
-			return nil
-		case errors.As(err, &failed):
-			return failed.error
-		default:
-			// Canceling first counts no attempt, so that an unreachable database does not dead-letter messages.
-			cancel(err)
-		}
-		return err
+	err = clientinfo.RunPartial(ctx, sub, w.s.cfg.MaxBatch, func(ctx context.Context, batch any) (time.Duration, error) {
+		return w.deliver(ctx, batch.([]*client.Message), cancel)
 	})
 	return cmp.Or(err, context.Cause(ctx))
+}
+
+// deliver is the clientinfo.PartialHandler. It calls stop if the failure is not a message's.
+func (w *worker) deliver(ctx context.Context, messages []*client.Message, stop func(error)) (time.Duration, error) {
+	p, err := w.handle(ctx, messages)
+	for _, m := range messages[:p.done] {
+		m.Ack()
+	}
+	failed, isOfMessage := errors.AsType[*messageError](err)
+	switch {
+	case err == nil || ctx.Err() != nil:
+	case errors.Is(err, errLocked):
+		return lockedPause, nil
+	case errors.Is(err, errBlocked):
+		messages[0].NackWithError(checkInterval, err)
+	case isOfMessage:
+		failed.settle(messages[failed.index])
+		return 0, failed.err
+	default:
+		// This uses no attempt, so that an unreachable database does not dead-letter messages.
+		stop(err)
+	}
+	return 0, nil
 }
 
 // look asks whether the broker leaves messages out on purpose, and whether the
@@ -144,61 +162,55 @@ func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse,
 	return r, nil
 }
 
-func (w *worker) handle(ctx context.Context, m *client.Message) error {
-	_, err := w.apply(ctx, w.gate.shared, m, m.Offset)
+// handle applies the first messages of a partition, after any missing ones before them.
+func (w *worker) handle(ctx context.Context, messages []*client.Message) (progress, error) {
+	first := messages[0]
+	p, err := w.apply(ctx, w.gate.shared, messages, first.Offset)
 	if errors.Is(err, errNotStarted) {
-		err = w.restartAndApply(ctx, m)
+		p, err = w.restartAndApply(ctx, messages)
 	}
 	var gap *GapError
 	if !errors.As(err, &gap) {
-		return err
+		return p, err
 	}
 	if _, err := w.look(ctx); err != nil { // a filter may be new
-		return err
+		return progress{}, err
 	}
 	if !w.follows.Load() {
-		if gap.From, err = w.fill(ctx, w.gate.shared, m, gap.From); err != nil {
-			return err
+		if gap.From, err = w.fill(ctx, w.gate.shared, first, gap.From); err != nil {
+			return progress{}, err
 		}
 	}
-	_, err = w.apply(ctx, w.gate.shared, m, gap.From) // fill has found no other message before it
-	return err
+	return w.apply(ctx, w.gate.shared, messages, gap.From) // fill has found no other message before them
 }
 
-func (w *worker) restartAndApply(ctx context.Context, m *client.Message) error {
+func (w *worker) restartAndApply(ctx context.Context, messages []*client.Message) (progress, error) {
 	sub, err := w.look(ctx)
 	if err != nil {
-		return err
+		return progress{}, err
 	}
 	if err := w.start(ctx, sub); err != nil {
-		return err
+		return progress{}, err
 	}
-	_, err = w.apply(ctx, w.gate.shared, m, m.Offset)
-	return err
+	return w.apply(ctx, w.gate.shared, messages, messages[0].Offset)
 }
 
-// apply returns the row's offset after the message.
-func (w *worker) apply(ctx context.Context, enter entry, m *client.Message, over uint64) (uint64, error) {
+// apply is Store.apply with the worker's handler.
+func (w *worker) apply(ctx context.Context, enter entry, messages []*client.Message, over uint64) (progress, error) {
 	leave, err := enter(ctx)
 	if err != nil {
-		return 0, err
+		return progress{}, err
 	}
 	defer leave()
-	if w.follows.Load() {
-		over = 0
+	b := batch{messages: messages, handler: w.f, over: over, allowsGaps: w.follows.Load()}
+	if b.allowsGaps {
+		b.over = 0
 	}
-	_, next, err := w.s.apply(ctx, m, w.callHandler, over)
-	if err == nil {
+	p, err := w.s.apply(ctx, b)
+	if p.done > 0 {
 		w.useful.Store(true)
 	}
-	return next, err
-}
-
-func (w *worker) callHandler(ctx context.Context, tx *sql.Tx, m *client.Message) error {
-	if err := w.f(ctx, tx, m); err != nil {
-		return handlerError{err}
-	}
-	return nil
+	return p, err
 }
 
 // fill applies [from, to.Offset), which the broker takes for done and the
@@ -238,14 +250,14 @@ func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from
 				continue
 			}
 			m.Generation = to.Generation
-			next, err := w.apply(ctx, enter, m, from)
-			if errors.As(err, new(handlerError)) && ctx.Err() == nil {
+			p, err := w.apply(ctx, enter, []*client.Message{m}, from)
+			if errors.As(err, new(*messageError)) && ctx.Err() == nil {
 				return 0, w.reportBlocked(ctx, m, from, err)
 			}
 			if err != nil {
 				return 0, err
 			}
-			from = next // another member may fill the same gap
+			from = p.next // another member may fill the same gap
 		}
 	}
 	return from, nil
@@ -261,7 +273,11 @@ func (w *worker) skip(ctx context.Context, m *client.Message, from, to uint64) e
 
 // pass moves the row of a message's partition over [from, to), which has nothing to apply.
 func (w *worker) pass(ctx context.Context, m *client.Message, from, to uint64) error {
+	if w.s.isKeyOrdered {
+		return w.s.raiseRow(ctx, m.Partition, to)
+	}
 	last := &client.Message{Topic: m.Topic, Partition: m.Partition, Offset: to - 1, Generation: m.Generation}
-	_, _, err := w.s.apply(ctx, last, func(context.Context, *sql.Tx, *client.Message) error { return nil }, from)
+	nothing := func(context.Context, *sql.Tx, *client.Message) error { return nil }
+	_, err := w.s.apply(ctx, batch{messages: []*client.Message{last}, handler: nothing, over: from})
 	return err
 }

@@ -2,12 +2,12 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 // A partition without a row begins at the broker's cursor. After a restore that would lose messages, so the first Run
@@ -33,19 +33,9 @@ func retryRace(ctx context.Context, step func() error) error {
 		if err == nil || try == tries || errors.Is(err, ErrReplaced) {
 			return err
 		}
-		if !sleep(ctx, racePause<<(try-1)) {
+		if !clientinfo.Sleep(ctx, racePause<<(try-1)) {
 			return err
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -117,39 +107,43 @@ func (w *worker) restoreMarker(ctx context.Context, lost *rowState) error {
 
 func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.SubscriptionPartition, passed uint64,
 ) error {
-	tx, err := s.db.BeginTx(ctx, s.cfg.Tx)
-	if err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
-	}
-	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
-	_, err = tx.ExecContext(ctx, s.removeUnused, s.cfg.Subscription, int64(s.cfg.SubscriptionID), int64(partForgotten))
-	if err != nil {
-		return fmt.Errorf("remove the unused rows of %s: %w", s.cfg.Subscription, err)
-	}
-	if err := s.insertUnused(ctx, tx, partStarted, passed); err != nil {
-		return err
-	}
-	for _, p := range partitions {
-		if err := s.insertUnused(ctx, tx, int64(p.GetPartition()), max(p.GetCursor(), p.GetLogStart())); err != nil {
+	return s.transactOwn(ctx, func(t *transaction) error {
+		err := t.exec(ctx, t.sql.removeUnused, s.cfg.Subscription, int64(s.cfg.SubscriptionID), int64(partForgotten))
+		if err != nil {
+			return fmt.Errorf("remove the unused rows of %s: %w", s.cfg.Subscription, err)
+		}
+		if err := s.insertUnused(ctx, t, partStarted, passed); err != nil {
 			return err
 		}
-	}
-	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("commit the first rows of %s: %w", s.cfg.Subscription, err)
-	}
-	return nil
+		if s.isKeyOrdered {
+			// These are from before Forget.
+			if err := t.exec(ctx, t.sql.forgetApplied, s.cfg.Subscription); err != nil {
+				return fmt.Errorf("remove the applied offsets of %s: %w", s.cfg.Subscription, err)
+			}
+		}
+		for _, p := range partitions {
+			if err := s.insertUnused(ctx, t, int64(p.GetPartition()), max(p.GetCursor(), p.GetLogStart())); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
-func (s *Store) insertUnused(ctx context.Context, q querier, part int64, next uint64) error {
-	_, err := q.ExecContext(ctx, s.insert, s.cfg.Subscription, part, int64(s.cfg.SubscriptionID), int64(next), int64(0))
+func (s *Store) insertUnused(ctx context.Context, q clientinfo.Querier, part int64, next uint64) error {
+	statements, err := s.statements(ctx, q)
 	if err != nil {
+		return err
+	}
+	id := int64(s.cfg.SubscriptionID)
+	if _, err := q.ExecContext(ctx, statements.insert, s.cfg.Subscription, part, id, int64(next), int64(0)); err != nil {
 		return fmt.Errorf("insert the cursor row of partition %d: %w", part, err)
 	}
 	return nil
 }
 
 // addLaterPartition inserts the row of a partition that was added after the first Run. It returns nil before that Run.
-func (s *Store) addLaterPartition(ctx context.Context, tx *sql.Tx, partition uint32) (*rowState, error) {
+func (s *Store) addLaterPartition(ctx context.Context, tx *transaction, partition uint32) (*rowState, error) {
 	started, err := s.readRow(ctx, tx, partStarted)
 	if err != nil || started == nil || started.id != int64(s.cfg.SubscriptionID) {
 		return nil, err
@@ -162,7 +156,11 @@ func (s *Store) addLaterPartition(ctx context.Context, tx *sql.Tx, partition uin
 
 // readRows returns the subscription's rows by partition, with the markers.
 func (s *Store) readRows(ctx context.Context) (map[int64]rowState, error) {
-	result, err := s.db.QueryContext(ctx, s.readAll, s.cfg.Subscription)
+	statements, err := s.statements(ctx, s.db)
+	if err != nil {
+		return nil, err
+	}
+	result, err := s.db.QueryContext(ctx, statements.readAll, s.cfg.Subscription)
 	if err != nil {
 		return nil, fmt.Errorf("read the rows of %s: %w", s.cfg.Subscription, err)
 	}

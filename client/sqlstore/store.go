@@ -1,17 +1,18 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
-	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
 
 var (
@@ -21,16 +22,16 @@ var (
 	// ErrReplaced: the rows are of an earlier subscription of the same name.
 	ErrReplaced = errors.New("the table has rows of a deleted subscription with this name; " +
 		"call Forget to start at the new subscription's cursors")
+	// ErrNacked is the error of Apply if the handler has called Nack or Reject. The transaction was rolled back.
+	ErrNacked = errors.New("the handler has nacked the message")
 )
 
-// errAgain: the row changed between two statements; the whole is to be done again.
-var errAgain = errors.New("the cursor row was changed concurrently")
-
-// tries bounds how often a transaction is begun anew because of errAgain.
-const tries = 5
-
-// conflictTries bounds the transactions for a message that the database rolls back in favor of others.
-const conflictTries = 20
+const (
+	defaultMaxBatch    = 500
+	defaultIdleTimeout = 30 * time.Second
+	// maxIdleTimeout is within the range of every database's setting.
+	maxIdleTimeout = 24 * time.Hour
+)
 
 // GapError: the message is not the next one. [From, To) was not applied.
 type GapError struct {
@@ -46,12 +47,20 @@ func (e *GapError) Error() string {
 
 // Config says what a Store keeps and where.
 type Config struct {
-	Subscription string // topic/name, in mode ordered
+	Subscription string // topic/name; ordered, or shared with key ordering
 	// SubscriptionID is the broker's, from 1; see GetSubscription. Open asks for it.
 	SubscriptionID uint64
 	Table          string         // tapedeck_cursor
-	Numbered       bool           // the driver wants $1 and not ?: PostgreSQL
 	Tx             *sql.TxOptions // of each transaction
+	// Numbered selects the placeholders $1, $2 for a database other than PostgreSQL, MySQL, MariaDB and SQLite.
+	// Those four are detected.
+	Numbered bool
+	// MaxBatch is the largest number of messages that Run applies in one transaction (default 500).
+	MaxBatch int
+	// IdleTimeout is how long a transaction may wait for its next statement before PostgreSQL, MySQL or MariaDB ends it
+	// (default 30 s; rounded up to seconds). It bounds how long a frozen worker holds up its partition.
+	// Raise it if the handler spends more time outside the database.
+	IdleTimeout time.Duration
 	// Skipped is told of ranges [from, to) that retention took before they were
 	// applied; of one range perhaps again after a crash. It is also told of those that a subscription
 	// from the earliest message had passed before Run first used the table, unless Forget was called.
@@ -62,8 +71,11 @@ type Config struct {
 	Blocked func(error)
 }
 
-// Handler does in tx what a message asks for. It must not end tx. When it fails,
-// nothing of it stays. It is called again if the database rolls tx back because of a conflict.
+// Handler does in tx what a message asks for. It must not end tx, and must return the errors of its statements.
+// If it fails or calls the message's Nack or Reject, none of its changes stay. An Ack takes effect after the commit.
+//
+// Several messages can share tx. The handler is called again for a message whose transaction was rolled back because
+// of a conflict, a lost connection or another message.
 type Handler func(ctx context.Context, tx *sql.Tx, m *client.Message) error
 
 // Outcome is what became of a message without an error. It may be acked.
@@ -81,13 +93,10 @@ type Store struct {
 	cfg   Config
 	topic string
 	// needsStart is set in Run's copy. A missing start marker then means a restore, so no delivery may begin a row.
-	needsStart bool
-
-	create, move, read, insert, claim, forget string
-	readAll, removeUnused, probe              string
+	needsStart   bool
+	isKeyOrdered bool
+	sql          *atomic.Pointer[statements] // holds nil before the first use of the database
 }
-
-var tableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`)
 
 // New makes a Store for one's own loop around Apply. Open does so with what the
 // broker knows.
@@ -95,74 +104,43 @@ func New(db *sql.DB, cfg Config) (*Store, error) {
 	if cfg.Table == "" {
 		cfg.Table = "tapedeck_cursor"
 	}
+	cfg.MaxBatch = cmp.Or(cfg.MaxBatch, defaultMaxBatch)
+	cfg.IdleTimeout = cmp.Or(cfg.IdleTimeout, defaultIdleTimeout)
 	topic, name, ok := strings.Cut(cfg.Subscription, "/")
 	switch {
 	case !ok || topic == "" || name == "":
 		return nil, fmt.Errorf("subscription %q: must be topic/name", cfg.Subscription)
 	case cfg.SubscriptionID == 0 || cfg.SubscriptionID > math.MaxInt64:
 		return nil, fmt.Errorf("invalid subscription ID %d: use the ID from GetSubscription", cfg.SubscriptionID)
-	case !tableName.MatchString(cfg.Table):
-		return nil, fmt.Errorf("table %q: use letters, digits and _, with a schema before one dot", cfg.Table)
+	case cfg.MaxBatch < 0:
+		return nil, fmt.Errorf("invalid MaxBatch %d: use at least 1", cfg.MaxBatch)
+	case cfg.IdleTimeout < 0 || cfg.IdleTimeout > maxIdleTimeout:
+		return nil, fmt.Errorf("invalid IdleTimeout %v: use 1s to %v", cfg.IdleTimeout, maxIdleTimeout)
+	case cfg.Tx != nil && cfg.Tx.Isolation == sql.LevelReadUncommitted:
+		return nil, errors.New("the isolation level must be READ COMMITTED or above")
 	}
-	s := &Store{db: db, cfg: cfg, topic: topic}
-	const row = " WHERE subscription = ? AND part = ?"
-	s.create = s.query(`CREATE TABLE IF NOT EXISTS @ (
-	subscription VARCHAR(400) NOT NULL,
-	part BIGINT NOT NULL,
-	subscription_id BIGINT NOT NULL,
-	next_offset BIGINT NOT NULL,
-	generation BIGINT NOT NULL,
-	PRIMARY KEY (subscription, part)
-)`)
-	s.move = s.query("UPDATE @ SET next_offset = ?, generation = ?" + row +
-		" AND subscription_id = ? AND next_offset = ? AND generation <= ?")
-	s.read = s.query("SELECT subscription_id, next_offset, generation FROM @" + row)
-	s.insert = s.query("INSERT INTO @ (subscription, part, subscription_id, next_offset, generation)" +
-		" VALUES (?, ?, ?, ?, ?)")
-	s.claim = s.query("UPDATE @ SET generation = ?" + row + " AND generation < ?")
-	s.forget = s.query("DELETE FROM @ WHERE subscription = ?")
-	s.readAll = s.query("SELECT part, subscription_id, next_offset, generation FROM @ WHERE subscription = ?")
-	s.removeUnused = s.query("DELETE FROM @ WHERE subscription = ? AND generation = 0" +
-		" AND (subscription_id <> ? OR part = ?)")
-	s.probe = s.query("SELECT next_offset FROM @ WHERE 1 = 0")
-	return s, nil
-}
-
-// query writes the table for @, and numbers the arguments if they must be.
-func (s *Store) query(text string) string {
-	text = strings.Replace(text, "@", s.cfg.Table, 1)
-	if !s.cfg.Numbered {
-		return text
+	if err := clientinfo.CheckTableName(cfg.Table); err != nil {
+		return nil, err
 	}
-	parts := strings.Split(text, "?")
-	var b strings.Builder
-	for i, part := range parts {
-		if i > 0 {
-			b.WriteString("$" + strconv.Itoa(i))
-		}
-		b.WriteString(part)
-	}
-	return b.String()
+	return &Store{db: db, cfg: cfg, topic: topic, sql: new(atomic.Pointer[statements])}, nil
 }
 
 // Init creates the table if it is not there. Several processes may call it at once.
 func (s *Store) Init(ctx context.Context) error {
-	return retryRace(ctx, func() error {
-		_, err := s.db.ExecContext(ctx, s.create)
-		// Despite IF NOT EXISTS, PostgreSQL fails all but one of the statements that run at once.
-		if err == nil || s.hasTable(ctx) {
-			return nil
-		}
-		return fmt.Errorf("create table %s: %w", s.cfg.Table, err)
+	var statements *statements
+	err := retryRace(ctx, func() (err error) {
+		statements, err = s.statements(ctx, s.db)
+		return err
 	})
-}
-
-func (s *Store) hasTable(ctx context.Context) bool {
-	return errors.Is(s.db.QueryRowContext(ctx, s.probe).Scan(new(int64)), sql.ErrNoRows)
+	if err != nil {
+		return err
+	}
+	return clientinfo.CreateTable(ctx, s.db, s.cfg.Table, statements.create)
 }
 
 // Next is the offset of the next message to apply of a partition; not ok: none
-// was applied yet, it begins where the broker says.
+// was applied yet, it begins where the broker says. With key ordering, some later
+// messages may be applied too.
 func (s *Store) Next(ctx context.Context, partition uint32) (next uint64, ok bool, err error) {
 	at, err := s.readRow(ctx, s.db, int64(partition))
 	if err != nil || at == nil || at.generation == 0 {
@@ -175,98 +153,106 @@ func (s *Store) Next(ctx context.Context, partition uint32) (next uint64, ok boo
 // back, too: the subscription then begins at the broker's cursors. It is meant
 // for when no member runs: to replay, stop them, Forget, seek, start them.
 func (s *Store) Forget(ctx context.Context, tx *sql.Tx) error {
-	if _, err := tx.ExecContext(ctx, s.forget, s.cfg.Subscription); err != nil {
+	statements, err := s.statements(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, statements.forget, s.cfg.Subscription); err != nil {
 		return fmt.Errorf("remove the rows of %s: %w", s.cfg.Subscription, err)
 	}
 	return s.insertUnused(ctx, tx, partForgotten, 0)
 }
 
-// Apply applies a message of a subscription, unless it was applied before; with
-// either outcome it may be acked. Errors are ErrFenced, ErrReplaced, a *GapError,
+// Apply applies a message of an ordered subscription, unless it was applied before; with
+// either outcome it may be acked. Errors are ErrFenced, ErrReplaced, ErrNacked, a *GapError,
 // the handler's, and the database's. After an error of the commit it is open
 // whether the message was applied: when it comes again, the row tells.
 func (s *Store) Apply(ctx context.Context, m *client.Message, f Handler) (Outcome, error) {
-	outcome, _, err := s.apply(ctx, m, f, m.Offset)
-	return outcome, err
+	if s.isKeyOrdered {
+		return 0, fmt.Errorf("subscription %s is key-ordered; use Run instead of Apply", s.cfg.Subscription)
+	}
+	b := batch{messages: []*client.Message{m}, handler: f, over: m.Offset}
+	p, err := s.apply(ctx, b)
+	for errors.Is(err, errLocked) && clientinfo.Sleep(ctx, lockedPause) {
+		p, err = s.apply(ctx, b)
+	}
+	if failed, ok := errors.AsType[*messageError](err); ok {
+		clientinfo.Settle(m, failed.nack)
+		return 0, failed.Unwrap()
+	}
+	if errors.Is(err, errLocked) {
+		return 0, fmt.Errorf("%w: %w", err, ctx.Err())
+	}
+	if p.isAcked {
+		m.Ack()
+	}
+	return p.outcome, err
 }
 
-// apply also gives the next offset after it. The offsets from over up to the message
-// have nothing to apply, so the row may be at any of them.
-func (s *Store) apply(ctx context.Context, m *client.Message, f Handler, over uint64) (Outcome, uint64, error) {
-	switch {
-	case m.Topic != s.topic:
-		return 0, 0, fmt.Errorf("the message is from topic %q, not from subscription %s", m.Topic, s.cfg.Subscription)
-	case m.Generation == 0 || m.Generation > math.MaxInt64:
-		return 0, 0, fmt.Errorf("generation %d: the message was not delivered by a subscription", m.Generation)
-	case m.Offset >= math.MaxInt64:
-		return 0, 0, fmt.Errorf("offset %d is too large for the cursor table", m.Offset)
-	}
-	for try := 1; ; try++ {
-		outcome, next, err := s.attempt(ctx, m, f, over)
-		switch {
-		case isConflict(err) && try < conflictTries:
-			if !sleep(ctx, racePause*time.Duration(try)) {
-				return 0, 0, err
-			}
-		case errors.Is(err, errAgain) && try < tries:
-		default:
-			return outcome, next, err
-		}
-	}
-}
-
-// isConflict reports a serialization failure or a deadlock, from a driver that exposes the SQLSTATE as pq and pgx do.
-func isConflict(err error) bool {
-	var coded interface{ SQLState() string }
-	return errors.As(err, &coded) && (coded.SQLState() == "40001" || coded.SQLState() == "40P01")
-}
-
-func (s *Store) attempt(ctx context.Context, m *client.Message, f Handler, over uint64) (Outcome, uint64, error) {
-	tx, err := s.db.BeginTx(ctx, s.cfg.Tx)
-	if err != nil {
-		return 0, 0, fmt.Errorf("begin a transaction: %w", err)
-	}
-	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
-	// The write comes first: it takes the lock, so what is read after it stays.
-	outcome, next := Applied, m.Offset+1
-	moved, err := s.moveRow(ctx, tx, m, int64(m.Offset))
+// claimCursor moves the row past the first message of a batch. It returns the messages that the transaction may apply,
+// or those that are repeats.
+func (s *Store) claimCursor(ctx context.Context, t *transaction, b *batch) (progress, error) {
+	first := b.messages[0]
+	p := progress{done: 1, outcome: Applied, next: first.Offset + 1}
+	moved, err := s.moveRow(ctx, t, first, int64(first.Offset))
 	if err == nil && !moved {
-		outcome, next, err = s.settle(ctx, tx, m, over)
+		p.outcome, p.next, err = s.settle(ctx, t, first, b.over)
 	}
 	if err != nil {
-		return 0, 0, err
+		return progress{}, err
 	}
-	if outcome == Applied {
-		if err := f(ctx, tx, m); err != nil {
-			return 0, 0, err
+	for ; p.done < len(b.messages); p.done++ {
+		previous, m := b.messages[p.done-1], b.messages[p.done]
+		belongs := m.Offset == previous.Offset+1 || (b.allowsGaps && m.Offset > previous.Offset)
+		if p.outcome == Repeated {
+			belongs = m.Offset < p.next
+		}
+		if !belongs || m.Generation != first.Generation {
+			break
 		}
 	}
-	if err := tx.Commit(); err != nil {
-		return 0, 0, fmt.Errorf("commit partition %d, offset %d: %w", m.Partition, m.Offset, err)
+	return p, nil
+}
+
+// finishCursor moves the row on from the first message to the last one that was handled.
+func (s *Store) finishCursor(ctx context.Context, t *transaction, claimed []*client.Message, handled int) error {
+	if handled == 1 {
+		return nil
 	}
-	return outcome, next, nil
+	moved, err := s.moveRow(ctx, t, claimed[handled-1], int64(claimed[0].Offset)+1)
+	if err == nil && !moved {
+		return errAgain
+	}
+	return err
+}
+
+// findRow returns a partition's row, which it adds for a new partition. It is nil before the first Run.
+func (s *Store) findRow(ctx context.Context, t *transaction, partition uint32) (*rowState, error) {
+	at, err := s.readRow(ctx, t, int64(partition))
+	if err == nil && at == nil {
+		at, err = s.addLaterPartition(ctx, t, partition)
+	}
+	if at != nil && at.id != int64(s.cfg.SubscriptionID) {
+		return nil, fmt.Errorf("subscription %s: %w", s.cfg.Subscription, ErrReplaced)
+	}
+	return at, err
 }
 
 // settle finds out why the row was not at the message.
-func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over uint64) (Outcome, uint64, error) {
-	at, err := s.readRow(ctx, tx, int64(m.Partition))
-	if err == nil && at == nil {
-		at, err = s.addLaterPartition(ctx, tx, m.Partition)
-	}
+func (s *Store) settle(ctx context.Context, tx *transaction, m *client.Message, over uint64) (Outcome, uint64, error) {
+	at, err := s.findRow(ctx, tx, m.Partition)
 	switch {
 	case err != nil:
 		return 0, 0, err
 	case at == nil && s.needsStart:
 		return 0, 0, errNotStarted
 	case at == nil:
-		if _, err := tx.ExecContext(ctx, s.insert, s.cfg.Subscription, int64(m.Partition), int64(s.cfg.SubscriptionID),
-			int64(m.Offset)+1, int64(m.Generation)); err != nil {
+		if _, err := tx.ExecContext(ctx, tx.sql.insert, s.cfg.Subscription, int64(m.Partition),
+			int64(s.cfg.SubscriptionID), int64(m.Offset)+1, int64(m.Generation)); err != nil {
 			// Perhaps somebody else's row is there by now.
 			return 0, 0, fmt.Errorf("%w: insert the cursor row of partition %d: %w", errAgain, m.Partition, err)
 		}
 		return Applied, m.Offset + 1, nil
-	case at.id != int64(s.cfg.SubscriptionID):
-		return 0, 0, fmt.Errorf("subscription %s: %w", s.cfg.Subscription, ErrReplaced)
 	case at.generation > int64(m.Generation):
 		return 0, 0, fmt.Errorf("partition %d, offset %d has generation %d, but the cursor row has %d: %w",
 			m.Partition, m.Offset, m.Generation, at.generation, ErrFenced)
@@ -285,8 +271,8 @@ func (s *Store) settle(ctx context.Context, tx *sql.Tx, m *client.Message, over 
 
 // moveRow moves the row from an offset to behind the message; false: it is not
 // there, or the message's generation is over.
-func (s *Store) moveRow(ctx context.Context, tx *sql.Tx, m *client.Message, from int64) (bool, error) {
-	r, err := tx.ExecContext(ctx, s.move, int64(m.Offset)+1, int64(m.Generation), s.cfg.Subscription,
+func (s *Store) moveRow(ctx context.Context, tx *transaction, m *client.Message, from int64) (bool, error) {
+	r, err := tx.ExecContext(ctx, tx.sql.move, int64(m.Offset)+1, int64(m.Generation), s.cfg.Subscription,
 		int64(m.Partition), int64(s.cfg.SubscriptionID), from, int64(m.Generation))
 	if err != nil {
 		return false, fmt.Errorf("update the cursor row of partition %d: %w", m.Partition, err)
@@ -299,11 +285,11 @@ func (s *Store) moveRow(ctx context.Context, tx *sql.Tx, m *client.Message, from
 }
 
 // claimRow fences older generations by what came again.
-func (s *Store) claimRow(ctx context.Context, tx *sql.Tx, m *client.Message, at *rowState) error {
+func (s *Store) claimRow(ctx context.Context, tx *transaction, m *client.Message, at *rowState) error {
 	if at.generation == int64(m.Generation) {
 		return nil
 	}
-	if _, err := tx.ExecContext(ctx, s.claim, int64(m.Generation), s.cfg.Subscription, int64(m.Partition),
+	if _, err := tx.ExecContext(ctx, tx.sql.claim, int64(m.Generation), s.cfg.Subscription, int64(m.Partition),
 		int64(m.Generation)); err != nil {
 		return fmt.Errorf("claim the row of partition %d: %w", m.Partition, err)
 	}
@@ -315,15 +301,14 @@ type rowState struct {
 	id, next, generation int64
 }
 
-type querier interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}
-
 // readRow is nil if there is no row.
-func (s *Store) readRow(ctx context.Context, q querier, partition int64) (*rowState, error) {
+func (s *Store) readRow(ctx context.Context, q clientinfo.Querier, partition int64) (*rowState, error) {
+	statements, err := s.statements(ctx, q)
+	if err != nil {
+		return nil, err
+	}
 	var at rowState
-	err := q.QueryRowContext(ctx, s.read, s.cfg.Subscription, partition).
+	err = q.QueryRowContext(ctx, statements.read, s.cfg.Subscription, partition).
 		Scan(&at.id, &at.next, &at.generation)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):

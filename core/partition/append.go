@@ -202,6 +202,11 @@ func (m *Machine) dedupe(h group.Host, ref group.Ref, v batch.View, start bool) 
 	s := l.standing(&m.st, id)
 	switch fitOf(s, v, start) {
 	case fits:
+		if start && m.repeatsExpiredEpoch(s, v) {
+			h.Reply(ref, nil, sequenceError(model.ReasonSequenceTooOld, 0,
+				"producer %d used epoch %d before its state expired; start a new epoch", id, v.Epoch()))
+			return false
+		}
 		if !s.known && m.crowded(h, ref, id) {
 			return false
 		}

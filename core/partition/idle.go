@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/group"
 	"github.com/tapedeck/tapedeck/core/model"
 )
@@ -82,6 +83,14 @@ func (t *producers) fenceOf(id model.ProducerID) model.Epoch {
 		return p.epoch
 	}
 	return 0
+}
+
+// repeatsExpiredEpoch reports whether a batch is the first of the epoch in which its producer has expired. The leader
+// refuses such a batch if it has Start set. A producer that uses one epoch per batch, as client/outbox does, can
+// therefore retry after any time. Apply accepts the batch, because leaders of earlier releases proposed it.
+func (m *Machine) repeatsExpiredEpoch(s standing, v batch.View) bool {
+	// The applied state, unlike s, has no proposal that may yet be lost.
+	return !s.known && v.Sequence() == 0 && s.epoch == v.Epoch() && m.st.standing(v.Producer()).epoch == v.Epoch()
 }
 
 // ProducerCounts describes what replicas keep of producers.

@@ -91,6 +91,27 @@ func TestAFenceOutlastsItsProducer(t *testing.T) {
 	isFenced()
 }
 
+func TestAnExpiredEpochDoesNotStartAgain(t *testing.T) {
+	h, m := lead(t, Limits{})
+	put(t, h, messages(1, from(1, 3, 0)))
+	isRefused := func() {
+		t.Helper()
+		ref := h.Call(&call.Append{Batch: messages(1, from(1, 3, 0)), Start: true})
+		wantErr(t, answered(t, h, ref).Err, model.FailedPrecondition, model.ReasonSequenceTooOld)
+	}
+	pass(h, model.ProducerExpiry-20*time.Minute, 10*time.Minute)
+	h.Advance(time.Hour)
+	isRefused() // while the expiry is under way
+	h.Settle()
+	if err := m.Restore(m.Snapshot()); err != nil || m.Producers() != 0 {
+		t.Fatalf("%d producers are left: %v", m.Producers(), err)
+	}
+	isRefused()
+	if _, err := h.Do(&call.Append{Batch: messages(1, from(1, 4, 0)), Start: true}); err != nil {
+		t.Fatalf("the next epoch: %v", err)
+	}
+}
+
 func TestFencesAreLimited(t *testing.T) {
 	var table producers
 	for id := range model.ProducerID(maxFences + 1) {

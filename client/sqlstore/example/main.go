@@ -1,7 +1,4 @@
-// Command example keeps accounts in SQLite from messages of Tapedeck: whatever
-// fails on the way, and however often a message comes, each amount is booked once.
-//
-// It takes a running cluster (--server), or starts a node of its own.
+// Command example takes orders into one PostgreSQL database and books each of them once in another.
 package main
 
 import (
@@ -12,204 +9,125 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"net/http"
 	"os"
-	"path/filepath"
+	"os/signal"
+	"syscall"
 	"time"
 
-	_ "modernc.org/sqlite"
+	_ "github.com/jackc/pgx/v5/stdlib"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
+	"github.com/tapedeck/tapedeck/client/outbox"
 	"github.com/tapedeck/tapedeck/client/sqlstore"
-	"github.com/tapedeck/tapedeck/node/livetest"
 )
 
-// deposit is what a message says.
-type deposit struct {
-	Account string `json:"account"`
-	Cents   int64  `json:"cents"`
+type order struct {
+	ID       string `json:"id"`
+	Customer string `json:"customer"`
+	Cents    int64  `json:"cents"`
 }
 
-// errOutage is what the handler fails with now and then, on purpose.
-var errOutage = errors.New("simulated crash")
-
-func main() {
-	server := flag.String("server", "", "address of a cluster; empty: a node is started in this process")
-	file := flag.String("db", "", "SQLite file to keep; empty: a temporary one")
-	flag.Parse()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := run(ctx, *server, *file); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(ctx context.Context, server, file string) error {
-	dir, err := os.MkdirTemp("", "tapedeck-sqlstore-")
+// placeOrder commits an order together with its message. The caller may repeat it after an error.
+func placeOrder(ctx context.Context, db *sql.DB, box *outbox.Outbox, o order) error {
+	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	if file == "" {
-		file = filepath.Join(dir, "books.db")
+	defer func() { _ = tx.Rollback() }()
+	result, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
+		o.ID, o.Customer, o.Cents)
+	if err != nil {
+		return err
 	}
-	if server == "" {
-		cluster, err := livetest.New(dir, 1)
-		if err != nil {
-			return err
+	if added, err := result.RowsAffected(); added == 0 {
+		return err // a repeated request
+	}
+	payload, _ := json.Marshal(o)
+	if err := box.Enqueue(ctx, tx, "orders", &client.Message{Key: []byte(o.Customer), Payload: payload}); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// bookOrder needs no check for duplicates.
+func bookOrder(ctx context.Context, tx *sql.Tx, m *client.Message) error {
+	var o order
+	if err := json.Unmarshal(m.Payload, &o); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `INSERT INTO ledger
+		SELECT $1, COALESCE(MAX(line), 0) + 1, $2, $3 FROM ledger WHERE customer = $1`, o.Customer, o.ID, o.Cents)
+	return err
+}
+
+func newAPI(db *sql.DB, box *outbox.Outbox) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /orders", func(w http.ResponseWriter, r *http.Request) {
+		var o order
+		if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		} else if err := placeOrder(r.Context(), db, box, o); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
-		defer cluster.Close()
-		server = cluster.Addresses()[0]
+	})
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		age, err := box.OldestAge(r.Context())
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = fmt.Fprintln(w, "outbox_oldest_row_age_seconds", age.Seconds())
+	})
+	return mux
+}
+
+// runBooks returns when the database fails. Let the supervisor of the process start it again.
+func runBooks(ctx context.Context, c *client.Client, db *sql.DB) error {
+	store, err := sqlstore.Open(ctx, c, db, sqlstore.Config{Subscription: "orders/books"})
+	if err != nil {
+		return err
 	}
+	return store.Run(ctx, c, bookOrder, client.WithContinueOnError(func(err error) { log.Print(err) }))
+}
+
+func run(ctx context.Context, role, server, database, listen string) error {
+	db, err := sql.Open("pgx", database)
+	if err != nil {
+		return err
+	}
+	db.SetMaxIdleConns(16)
 	c, err := client.New(client.Config{Addresses: []string{server}})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	db, err := openBooks(ctx, file)
+	if role == "books" {
+		return runBooks(ctx, c, db)
+	}
+	box, err := outbox.Open(ctx, db, outbox.Config{})
 	if err != nil {
 		return err
 	}
-	defer db.Close()
-	return keep(ctx, c, db)
-}
-
-// openBooks opens the database. SQLite has one writer at a time: the others wait.
-func openBooks(ctx context.Context, file string) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=journal_mode(WAL)&_pragma=busy_timeout(10000)")
-	if err != nil {
-		return nil, err
-	}
-	_, err = db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS account (name TEXT PRIMARY KEY, cents INTEGER NOT NULL)`)
-	return db, err
-}
-
-// book is the handler: what it does, and that it was done, is one transaction.
-func book(ctx context.Context, tx *sql.Tx, m *client.Message) error {
-	var d deposit
-	if err := json.Unmarshal(m.Payload, &d); err != nil {
-		return fmt.Errorf("partition %d, offset %d: %w", m.Partition, m.Offset, err)
-	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO account (name, cents) VALUES (?, ?)
-		ON CONFLICT (name) DO UPDATE SET cents = cents + excluded.cents`, d.Account, d.Cents)
-	return err
-}
-
-func keep(ctx context.Context, c *client.Client, db *sql.DB) error {
-	topic := fmt.Sprintf("deposits-%d", time.Now().UnixNano())
-	const count = 40
-	if err := publish(ctx, c, topic, count); err != nil {
-		return err
-	}
-	store, err := sqlstore.Open(ctx, c, db, sqlstore.Config{Subscription: topic + "/books"})
-	if err != nil {
-		return err
-	}
-	// The light goes out after every seventh booking, before its commit.
-	calls, outages := 0, 0
-	shaky := func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
-		if err := book(ctx, tx, m); err != nil {
-			return err
-		}
-		if calls++; calls%7 == 0 {
-			return errOutage
-		}
+	switch role {
+	case "relay":
+		box.Relay(ctx, c)
 		return nil
+	case "api":
+		api := &http.Server{Addr: listen, Handler: newAPI(db, box), ReadHeaderTimeout: time.Minute}
+		context.AfterFunc(ctx, func() { _ = api.Close() })
+		return api.ListenAndServe()
 	}
-	for {
-		err := until(ctx, c, topic, func(ctx context.Context) error { return store.Run(ctx, c, shaky) })
-		if errors.Is(err, errOutage) {
-			outages++
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		break
-	}
-	if err := show(ctx, db, fmt.Sprintf("%d deposits, booked with %d outages", count, outages)); err != nil {
-		return err
-	}
-	// All come again, and are recognized.
-	if _, err := c.Seek(ctx, &tapedeckv1.SeekRequest{Subscription: topic + "/books",
-		Target: &tapedeckv1.SeekRequest_Earliest{}}); err != nil {
-		return err
-	}
-	err = until(ctx, c, topic, func(ctx context.Context) error { return store.Run(ctx, c, book) })
-	if err != nil {
-		return err
-	}
-	return show(ctx, db, "the same deposits delivered again")
+	return errors.New("usage: example -db URL api|relay|books")
 }
 
-// publish makes the topic, its subscription and deposits for three accounts.
-func publish(ctx context.Context, c *client.Client, topic string, count int) error {
-	if _, err := c.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{Name: topic, Partitions: 2, Replicas: 1}); err != nil {
-		return err
+func main() {
+	server := flag.String("server", "127.0.0.1:7070", "address of a Tapedeck node")
+	database := flag.String("db", "", "PostgreSQL URL")
+	listen := flag.String("listen", "127.0.0.1:8080", "address of the API")
+	flag.Parse()
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	if err := run(ctx, flag.Arg(0), *server, *database, *listen); err != nil && ctx.Err() == nil {
+		log.Fatal(err)
 	}
-	if _, err := c.CreateSubscription(ctx, &tapedeckv1.CreateSubscriptionRequest{
-		Topic: topic, Name: "books",
-	}); err != nil {
-		return err
-	}
-	p, err := c.NewProducer(ctx, topic)
-	if err != nil {
-		return err
-	}
-	for i := range count {
-		d := deposit{[]string{"ada", "bob", "eve"}[i%3], 100}
-		payload, err := json.Marshal(d)
-		if err != nil {
-			return err
-		}
-		if _, err := p.Publish(ctx, &client.Message{Key: []byte(d.Account), Payload: payload}); err != nil {
-			return err
-		}
-	}
-	return p.Close(ctx)
-}
-
-// until runs work until the subscription has no lag, or work fails.
-func until(ctx context.Context, c *client.Client, topic string, work func(context.Context) error) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	done := make(chan error, 1)
-	go func() { done <- work(ctx) }()
-	for {
-		select {
-		case err := <-done:
-			return err
-		case <-time.After(50 * time.Millisecond):
-		}
-		r, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: topic + "/books"})
-		if err != nil {
-			return errors.Join(err, ctx.Err())
-		}
-		lag := uint64(0)
-		for _, p := range r.GetPartitions() {
-			lag += p.GetLag()
-		}
-		if lag == 0 {
-			stop()
-			return <-done
-		}
-	}
-}
-
-func show(ctx context.Context, db *sql.DB, title string) error {
-	fmt.Println(title)
-	rows, err := db.QueryContext(ctx, "SELECT name, cents FROM account ORDER BY name")
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var name string
-		var cents int64
-		if err := rows.Scan(&name, &cents); err != nil {
-			return err
-		}
-		fmt.Printf("  %-4s %6.2f\n", name, float64(cents)/100)
-	}
-	return rows.Err()
 }

@@ -377,13 +377,6 @@ func TestModeSharedIsRefused(t *testing.T) {
 	}
 }
 
-// TestTheExample runs what the documentation shows.
-func TestTheExample(t *testing.T) {
-	if err := run(t.Context(), "", filepath.Join(t.TempDir(), "books.db")); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestCompactedTopic(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 1, &tapedeckv1.CreateSubscriptionRequest{})

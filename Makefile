@@ -48,7 +48,7 @@ export GORACE ?= atexit_sleep_ms=0
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
 	compat compat-api compat-schema compat-names build-tools build-releases test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
+	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage mutate probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore test-databases bench-databases stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -242,8 +242,16 @@ check-million: build ## check a history of a million operations and print time a
 probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage points
 	bin/tapedeck-sim sweep --seeds $(PROBE_SEEDS) --no-cold
 
-sqlstore: ## test client/sqlstore with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
+sqlstore: ## test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
 	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)
+
+test-databases: ## test them on PostgreSQL and MariaDB too, and book ORDERS=2000 through kills (part of test-integration; Debian)
+	cd client/sqlstore/example && sh testdata/setup-integration.sh && \
+		$(GO) test -tags integration -count 1 -timeout 2h -parallel 4 -v -run '^TestIntegration$(RUN)' . -args -orders $(or $(ORDERS),2000)
+
+bench-databases: ## compare the outbox's relay with the database's own rate, and sqlstore with that of 0.7.0
+	cd client/sqlstore/example && sh testdata/setup-integration.sh && \
+		$(GO) test -tags integration -run '^$$' -bench . -benchtime 2x -timeout 1h .
 
 scenarios: ## replay the scenario files
 	$(GO) test ./scenarios

@@ -13,6 +13,9 @@ func (s *Subscriber) runPartial(ctx context.Context, maxMessages int, f clientin
 	if err := s.cfg.refuseBatchWait(); err != nil {
 		return err
 	}
+	s.mu.Lock()
+	s.s.AllowParking()
+	s.mu.Unlock()
 	r := &run{s: s, batch: &batching{maxMessages: maxMessages, isPartial: true}}
 	r.call = func(ctx context.Context, out []handedOut) error {
 		messages := make([]*Message, len(out))
@@ -44,6 +47,9 @@ func (r *run) putBack(out []handedOut, delay time.Duration) {
 	// Under the lock, because a call that is abandoned loses its key.
 	if len(rest) > 0 {
 		r.jobs.putBack(job{key: s.cfg.orderKey(&rest[0], r.batch), ds: rest}, delay)
+	}
+	if s.s.Park(out[0].r.d.Partition, delay > 0) {
+		s.nudge()
 	}
 	s.settle()
 }

@@ -8,6 +8,7 @@ type buffer struct {
 	held      int    // received and not processed: in the queue or taken
 	heldBytes int    // of those
 	started   int    // of those, the ones that Start has admitted
+	parked    int    // of those, the ones that do not count against MaxBuffered, as of the last Poll
 	recalls   uint64 // see Consumer.Recalls
 }
 
@@ -48,6 +49,9 @@ func (b *buffer) noteEnded(d *Delivery) {
 		b.started--
 	}
 }
+
+// used counts the held messages that take up room.
+func (b *buffer) used() int { return max(0, b.held-b.parked) }
 
 // waiting counts the held messages that no handler has.
 func (b *buffer) waiting() int { return b.held - b.started }

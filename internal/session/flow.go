@@ -47,9 +47,9 @@ func (f *flow) reservedParts() int {
 // isBufferLow reports whether the free part of the buffer is worth a pull.
 func (f *flow) isBufferLow() bool {
 	if f.cfg.controlsFlow() || f.limitsKeys() {
-		return f.cfg.MaxBuffered-f.buffer.held >= f.reservedMessages(f.cfg.MaxBuffered)
+		return f.cfg.MaxBuffered-f.buffer.used() >= f.reservedMessages(f.cfg.MaxBuffered)
 	}
-	return f.buffer.held < f.cfg.LowMark
+	return f.buffer.used() < f.cfg.LowMark
 }
 
 // noteMessageSizes precedes the arrival of a response.

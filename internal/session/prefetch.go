@@ -21,6 +21,7 @@ type prefetcher struct {
 	isFull     bool               // likewise; see batchSizer.keepBusy
 	// pullAt is the earliest pull after messages were given back beside an idle handler, or it would get them again.
 	pullAt model.Mono
+	parked map[model.Partition]bool // see Consumer.Park
 }
 
 func newPrefetcher(cfg *ConsumerConfig, b *buffer) prefetcher {
@@ -61,12 +62,16 @@ func (p *prefetcher) recount(now model.Mono, runs iter.Seq[orderedRun]) {
 	p.blocked = 0
 	p.hasFewRuns = false
 	keepsOrder := !p.cfg.Shared || p.cfg.KeyOrdered
-	if !keepsOrder || p.speed.Handlers() <= 1 || p.buffer.waiting() <= 0 {
+	canBeBlocked := p.speed.Handlers() > 1 || len(p.parked) > 0
+	if !keepsOrder || !canBeBlocked || p.buffer.waiting() <= 0 {
 		return
 	}
 	share := p.speed.Share()
 	messages, occupied := 0, 0
 	for run := range runs {
+		if p.parked[run.partition] {
+			continue
+		}
 		n := run.startable(now, share)
 		messages += n
 		occupied += min(n, 1)
@@ -113,6 +118,9 @@ func (c *Consumer) refreshPrefetch(now model.Mono) {
 	}
 	c.prefetch.isFull = c.batches.keepBusy(speed, &c.shared.held)
 	c.prefetch.recount(now, c.runs)
+	if c.cfg.Shared {
+		c.buffer.parked = c.countParked()
+	}
 }
 
 // runs yields the runs of the held messages, in no order.
@@ -132,6 +140,7 @@ type orderKey struct {
 
 // orderedRun is the held messages of one orderKey.
 type orderedRun struct {
+	partition        model.Partition
 	waiting, running int
 	startedAt        model.Mono // of the latest running one
 }
@@ -147,7 +156,7 @@ func (r orderedRun) startable(now model.Mono, share int) int {
 func (m *orderedMessages) runs(yield func(orderedRun) bool) {
 	for _, t := range m.order {
 		running := m.handlers.of(t.partition).countRunning()
-		if !yield(orderedRun{len(t.handed) - running, running, t.startedAt}) {
+		if !yield(orderedRun{t.partition, len(t.handed) - running, running, t.startedAt}) {
 			return
 		}
 	}
@@ -163,12 +172,13 @@ func (m *sharedMessages) runs(hasBatches bool, yield func(orderedRun) bool) {
 		case hasBatches: // a partition has one batch at a time
 			key.key = 0
 		case h.key == keyless:
-			if h.startedAt == 0 && !yield(orderedRun{waiting: 1}) {
+			if h.startedAt == 0 && !yield(orderedRun{partition: at.partition, waiting: 1}) {
 				return
 			}
 			continue
 		}
 		run := byKey[key]
+		run.partition = at.partition
 		if h.startedAt == 0 {
 			run.waiting++
 		} else {

@@ -41,7 +41,7 @@ func (c *Consumer) aheadReady() model.Mono {
 }
 
 // room returns how many more messages the buffer and the handlers can take. It can be negative.
-func (c *Consumer) room() int { return min(c.cfg.MaxBuffered-c.buffer.held, c.prefetch.room()) }
+func (c *Consumer) room() int { return min(c.cfg.MaxBuffered-c.buffer.used(), c.prefetch.room()) }
 
 // hasRoomForPull reports whether the responses to the open pulls and to one more fit into MaxBufferedBytes.
 func (c *Consumer) hasRoomForPull() bool {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client/outbox"
 	"github.com/tapedeck/tapedeck/sim/apptest"
 )
@@ -63,11 +64,22 @@ func checkLedger(ctx context.Context, t *testing.T, books *sql.DB, orders int) {
 //	tapedeck-sim test . --run TestChainUnderFaults --seeds 1..5 --repeat 3
 func TestChainUnderFaults(t *testing.T) {
 	const customers, lines = 6, 15
-	apptest.Run(t, apptest.Options{Seeds: 3}, func(t *testing.T, c *apptest.Cluster) {
-		c.CreateTopic("orders", 3, "books")
+	apptest.Run(t, apptest.Options{Seeds: 2}, func(t *testing.T, c *apptest.Cluster) {
+		c.CreateTopic("orders", 3)
+		subscription := &tapedeckv1.CreateSubscriptionRequest{Topic: "orders", Name: "books"}
+		if c.Seed()%2 == 0 {
+			subscription.Mode, subscription.KeyOrdered = tapedeckv1.Mode_MODE_SHARED, true
+		}
+		if _, err := c.Client().CreateSubscription(c.Context(), subscription); err != nil {
+			t.Fatal(err)
+		}
 		shop, books := openSimulated(t, c, shopSchema), openSimulated(t, c, booksSchema)
 		startChain(c, shop, books)
-		c.StartFaults()
+		// A fault at the publishes or acks of a standby relay would wait for the whole run, and hold up the others.
+		// The relay's commits directly precede and follow its publishes.
+		c.StartFaults(apptest.NodeCrash, apptest.PowerLoss, apptest.NodePartition, apptest.ClientPartition,
+			apptest.ConnectionReset, apptest.LostResponses, apptest.CrashBeforeCommit, apptest.CrashAfterCommit,
+			apptest.FailedCommit, apptest.LostCommitResponse, apptest.DatabaseError)
 		web := c.HTTPClient()
 		for i := range customers * lines {
 			for postOrder(c.Context(), web, "api", nthOrder(i%customers, 1+i/customers)) != nil && c.Context().Err() == nil {

@@ -159,7 +159,7 @@ func (f *fixture) background(work func(context.Context)) (stop func()) {
 
 func (f *fixture) createTopic(name string, partitions uint32) {
 	f.t.Helper()
-	_, err := f.c.CreateTopic(f.ctx, &tapedeckv1.CreateTopicRequest{Name: name, Partitions: partitions})
+	_, err := f.c.CreateTopic(f.ctx, &tapedeckv1.CreateTopicRequest{Name: name, Partitions: partitions, Replicas: 1})
 	f.must(err)
 }
 

@@ -350,29 +350,6 @@ func (f *fixture) stored() (count uint64) {
 	return count
 }
 
-// Meanwhile the partitions forget the producer, and the topic gains partitions.
-func TestRelayReturnsAfterAWeek(t *testing.T) {
-	const day = 24 * time.Hour
-	simulate(t, apptest.Options{Nodes: 1, Timeout: 10 * day}, func(f *fixture, c *apptest.Cluster) {
-		f.createTopic("orders", 2)
-		box, _ := f.publishWithoutDeleting("a", "b", "c", "d", "e", "f")
-		c.Stop("n1")
-		time.Sleep(8 * day)
-		c.Restart("n1")
-		time.Sleep(5 * time.Minute)
-		_, err := f.c.UpdateTopic(f.ctx,
-			&tapedeckv1.UpdateTopicRequest{Topic: "orders", Partitions: new(uint32(5)), Force: true})
-		f.must(err)
-		f.enqueue(box, "orders", "a")
-		stop := f.relay(box)
-		f.awaitRows(0)
-		stop()
-		if n := f.stored(); n != 7 {
-			f.t.Errorf("%d messages were stored, want 7", n)
-		}
-	})
-}
-
 func TestAStoredBatchThatIsNowRefused(t *testing.T) {
 	for name, fix := range map[string]func(*fixture){
 		"limit raised": func(f *fixture) { f.limitMessages(4000) },

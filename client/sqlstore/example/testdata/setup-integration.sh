@@ -2,7 +2,7 @@
 # Installs the database servers and the pooler from Debian. The tests start their own instances.
 set -eu
 
-if [ -n "${SLICE-}" ] && ! grep -Eq "^$SLICE .*(OrdersThroughKills|Databases)" ../../../tools/slices.txt; then
+if [ -n "${SLICE-}" ] && ! grep -Eq "^$SLICE .*(Databases|OrdersThroughKills|ReleasedCursorTable)" ../../../tools/slices.txt; then
 	exit 0
 fi
 

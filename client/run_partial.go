@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 	"github.com/tapedeck/tapedeck/internal/session"
 )
@@ -13,9 +14,10 @@ func (s *Subscriber) runPartial(ctx context.Context, maxMessages int, f clientin
 	if err := s.cfg.refuseBatchWait(); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	s.s.AllowParking()
-	s.mu.Unlock()
+	// The subscriber is unused. Its session counts the parked partitions as one more handler.
+	s.cfg.session.Parked = map[model.Partition]bool{}
+	s.cfg.session.Concurrency = max(s.cfg.session.Concurrency, 2)
+	s.s = session.NewConsumer(s.cfg.session)
 	r := &run{s: s, batch: &batching{maxMessages: maxMessages, isPartial: true}}
 	r.call = func(ctx context.Context, out []handedOut) error {
 		messages := make([]*Message, len(out))
@@ -40,7 +42,7 @@ func (r *run) putBack(out []handedOut, delay time.Duration) {
 		if receipt.told || receipt.handler.abandoned {
 			continue
 		}
-		receipt.told = true
+		receipt.noteSettled(false)
 		s.s.Interrupt(now, receipt.d)
 		rest = append(rest, *receipt.d)
 	}
@@ -48,8 +50,11 @@ func (r *run) putBack(out []handedOut, delay time.Duration) {
 	if len(rest) > 0 {
 		r.jobs.putBack(job{key: s.cfg.orderKey(&rest[0], r.batch), ds: rest}, delay)
 	}
-	if s.s.Park(out[0].r.d.Partition, delay > 0) {
+	if partition := out[0].r.d.Partition; delay > 0 {
+		s.cfg.session.Parked[partition] = true
 		s.nudge()
+	} else {
+		delete(s.cfg.session.Parked, partition)
 	}
 	s.settle()
 }

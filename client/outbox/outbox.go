@@ -113,7 +113,8 @@ func (o *Outbox) enqueue(topic string, m *client.Message, insert func(args []any
 		}
 		attributes, _ = json.Marshal(byName) // it cannot fail for strings
 	}
-	if err := insert([]any{topic, encoded.Key, encoded.Payload, string(attributes), int64(encoded.EventTime)}); err != nil {
+	args := []any{topic, encoded.Key, encoded.Payload, string(attributes), int64(encoded.EventTime)}
+	if err := insert(args); err != nil {
 		return fmt.Errorf("insert into %s: %w", o.tables.name, err)
 	}
 	return nil

@@ -286,6 +286,7 @@ func (t *tables) writeState(ctx context.Context, state *relayState) error {
 
 // resign lets another relay take over at once.
 func (t *tables) resign(ctx context.Context, owner int64) error {
-	_, err := t.exec(ctx, "UPDATE "+t.relayTable()+" SET owner = 0, token = ? WHERE id = 1 AND owner = ?", newToken(), owner)
+	update := "UPDATE " + t.relayTable() + " SET owner = 0, token = ? WHERE id = 1 AND owner = ?"
+	_, err := t.exec(ctx, update, newToken(), owner)
 	return err
 }

@@ -55,6 +55,10 @@ type ConsumerConfig struct {
 	// Handover makes the consumer take part in handovers and, in ordered mode, in flow control. The driver must then
 	// carry call.MemberHeartbeat, call Start before it handles a message, and stop handlers at their HandlerDeadline.
 	Handover bool
+	// Parked has the partitions whose messages the driver cannot handle yet, as while another process holds a lock.
+	// The driver may change it between calls. Their messages stay held, but do not keep the consumer from pulling for
+	// the other partitions. It needs Prefetch, and in ordered mode a Concurrency above 1.
+	Parked map[model.Partition]bool
 	// Prefetch limits the messages that wait for a handler to about two seconds of work, within MaxBuffered. In shared
 	// mode, those that wait much longer are given back. It needs Handover, and the driver must call BeginCall and EndCall.
 	Prefetch bool

@@ -21,7 +21,6 @@ type prefetcher struct {
 	isFull     bool               // likewise; see batchSizer.keepBusy
 	// pullAt is the earliest pull after messages were given back beside an idle handler, or it would get them again.
 	pullAt model.Mono
-	parked map[model.Partition]bool // see Consumer.Park
 }
 
 func newPrefetcher(cfg *ConsumerConfig, b *buffer) prefetcher {
@@ -60,16 +59,21 @@ func (p *prefetcher) readyAt() model.Mono {
 // A blocked one would otherwise use up the capacity of the other handlers.
 func (p *prefetcher) recount(now model.Mono, runs iter.Seq[orderedRun]) {
 	p.blocked = 0
+	p.buffer.parked = 0
 	p.hasFewRuns = false
 	keepsOrder := !p.cfg.Shared || p.cfg.KeyOrdered
-	canBeBlocked := p.speed.Handlers() > 1 || len(p.parked) > 0
+	canBeBlocked := p.speed.Handlers() > 1 || len(p.cfg.Parked) > 0
 	if !keepsOrder || !canBeBlocked || p.buffer.waiting() <= 0 {
 		return
 	}
 	share := p.speed.Share()
 	messages, occupied := 0, 0
 	for run := range runs {
-		if p.parked[run.partition] {
+		if p.cfg.Parked[run.partition] {
+			// In ordered mode, the coordinator keeps them from filling the buffer.
+			if p.cfg.Shared {
+				p.buffer.parked += run.waiting
+			}
 			continue
 		}
 		n := run.startable(now, share)
@@ -118,9 +122,6 @@ func (c *Consumer) refreshPrefetch(now model.Mono) {
 	}
 	c.prefetch.isFull = c.batches.keepBusy(speed, &c.shared.held)
 	c.prefetch.recount(now, c.runs)
-	if c.cfg.Shared {
-		c.buffer.parked = c.countParked()
-	}
 }
 
 // runs yields the runs of the held messages, in no order.

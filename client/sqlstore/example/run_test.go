@@ -150,29 +150,22 @@ func (b *bench) want(partition int, want []int) {
 }
 
 // TestMembersThatFail: two members whose handlers fail now and then, each with both
-// partitions at one time or another. The last message of each partition is a mark.
+// partitions at one time or another.
 func TestMembersThatFail(t *testing.T) {
 	const count = 120
 	b := newBench(t, 2, &tapedeckv1.CreateSubscriptionRequest{})
-	b.publish(0, count+1)
-	b.publish(1, count+1)
+	b.publish(0, count)
+	b.publish(1, count)
 	ctx, stop := context.WithCancel(b.ctx)
 	defer stop()
 	var mu sync.Mutex
-	calls, outages, ended := 0, 0, map[uint32]bool{}
+	calls, outages := 0, 0
 	handler := func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
 		mu.Lock()
 		calls++
 		fail := calls%40 == 0
 		if fail {
 			outages++
-		}
-		if m.Offset == count { // all before it is committed
-			if ended[m.Partition] = true; len(ended) == 2 {
-				stop()
-			}
-			mu.Unlock()
-			return nil
 		}
 		mu.Unlock()
 		if err := effect("a")(ctx, tx, m); err != nil {
@@ -195,6 +188,8 @@ func TestMembersThatFail(t *testing.T) {
 			}
 		})
 	}
+	(&fixture{t: t, ctx: b.ctx, c: b.c}).awaitAcked()
+	stop()
 	members.Wait()
 	if outages < 4 {
 		t.Fatalf("only %d outages", outages)

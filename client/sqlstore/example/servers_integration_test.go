@@ -53,7 +53,7 @@ type server struct {
 // newServer makes a directory for a server. Database servers refuse to run as root.
 func newServer(tb testing.TB) *server {
 	tb.Helper()
-	dir, err := os.MkdirTemp("", "tapedeck-database-") //nolint:usetesting // another user must be able to enter it
+	dir, err := os.MkdirTemp("", "tapedeck-database-") // another user cannot enter tb.TempDir
 	check(tb, err)
 	s := &server{tb: tb, dir: dir}
 	tb.Cleanup(func() {
@@ -87,7 +87,7 @@ func (s *server) start() {
 	output, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	check(s.tb, err)
 	defer func() { _ = output.Close() }()
-	process := exec.Command(s.command[0], s.command[1:]...) //nolint:noctx // kill ends it
+	process := exec.Command(s.command[0], s.command[1:]...)
 	process.Dir, process.Env = s.dir, append(os.Environ(), s.env...)
 	process.Stdout, process.Stderr = output, output
 	process.SysProcAttr = &syscall.SysProcAttr{Credential: s.user, Pdeathsig: syscall.SIGKILL}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 // statementTimeout ends a statement of the relay on a connection that hangs.
@@ -23,7 +23,7 @@ const statementTimeout = time.Minute
 // tables is the two tables of an outbox. Their columns, and the JSON in them, are a stored format.
 type tables struct {
 	db      *sql.DB
-	dialect clientinfo.Dialect
+	dialect sqldialect.Dialect
 	name    string
 
 	insert, oldestAge string
@@ -35,9 +35,9 @@ type columnTypes struct {
 	nowMillis                      string // an expression for the Unix time
 }
 
-func columnTypesOf(dialect clientinfo.Dialect) (columnTypes, error) {
+func columnTypesOf(dialect sqldialect.Dialect) (columnTypes, error) {
 	switch {
-	case dialect == clientinfo.PostgreSQL:
+	case dialect == sqldialect.PostgreSQL:
 		return columnTypes{id: "BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY", name: "TEXT", bytes: "BYTEA", text: "TEXT",
 			nowMillis: "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)"}, nil
 	case dialect.IsMySQL():
@@ -45,7 +45,7 @@ func columnTypesOf(dialect clientinfo.Dialect) (columnTypes, error) {
 		return columnTypes{id: "BIGINT AUTO_INCREMENT PRIMARY KEY", name: "VARBINARY(400)", bytes: "LONGBLOB",
 			text: "LONGBLOB", options: " ENGINE=InnoDB",
 			nowMillis: "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)"}, nil
-	case dialect == clientinfo.SQLite:
+	case dialect == sqldialect.SQLite:
 		// Without AUTOINCREMENT, a new row could get the ID of a published one.
 		return columnTypes{id: "INTEGER PRIMARY KEY AUTOINCREMENT", name: "TEXT", bytes: "BLOB", text: "TEXT",
 			nowMillis: "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"}, nil
@@ -54,10 +54,10 @@ func columnTypesOf(dialect clientinfo.Dialect) (columnTypes, error) {
 }
 
 func openTables(ctx context.Context, db *sql.DB, name string) (*tables, error) {
-	if err := clientinfo.CheckTableName(name); err != nil {
+	if err := sqldialect.CheckTableName(name); err != nil {
 		return nil, err
 	}
-	dialect, err := clientinfo.DetectDialect(ctx, db)
+	dialect, err := sqldialect.Detect(ctx, db)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func openTables(ctx context.Context, db *sql.DB, name string) (*tables, error) {
 	event_time_ns BIGINT NOT NULL,
 	enqueued_at_ms BIGINT NOT NULL
 )%[6]s`, name, types.id, types.name, types.bytes, types.text, types.options)
-	if err := clientinfo.CreateTable(ctx, db, name, messages); err != nil {
+	if err := sqldialect.CreateTable(ctx, db, name, messages); err != nil {
 		return nil, err
 	}
 	relay := fmt.Sprintf(`CREATE TABLE IF NOT EXISTS %s (
@@ -90,7 +90,7 @@ func openTables(ctx context.Context, db *sql.DB, name string) (*tables, error) {
 	token BIGINT NOT NULL,
 	batches %s NOT NULL
 )%s`, t.relayTable(), types.name, types.text, types.options)
-	if err := clientinfo.CreateTable(ctx, db, t.relayTable(), relay); err != nil {
+	if err := sqldialect.CreateTable(ctx, db, t.relayTable(), relay); err != nil {
 		return nil, err
 	}
 	return t, nil
@@ -177,7 +177,7 @@ func scanRow(result *sql.Rows) (row, error) {
 func (t *tables) query(ctx context.Context, query string, args []any, scan func(*sql.Rows) error) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
-	var q clientinfo.Querier = t.db
+	var q sqldialect.Querier = t.db
 	if t.dialect.IsMySQL() {
 		// The session's default may be READ UNCOMMITTED. This transaction locks no row.
 		tx, err := t.db.BeginTx(ctx, t.dialect.ReadCommitted())

@@ -8,7 +8,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
-	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 // In a key-ordered subscription, several workers apply a partition's messages at once, in no order of offsets. Each
@@ -228,11 +228,11 @@ func (s *Store) adoptMode(ctx context.Context, sub *tapedeckv1.GetSubscriptionRe
 	if err != nil {
 		return err
 	}
-	if statements.dialect == clientinfo.OtherSQL {
+	if statements.dialect == sqldialect.Other {
 		return errors.New("a key-ordered subscription requires PostgreSQL, MySQL, MariaDB or SQLite")
 	}
 	s.isKeyOrdered = true
-	return clientinfo.CreateTable(ctx, s.db, s.cfg.appliedTable(), statements.createApplied)
+	return sqldialect.CreateTable(ctx, s.db, s.cfg.appliedTable(), statements.createApplied)
 }
 
 func offsetsOf(messages []*client.Message) []int64 {

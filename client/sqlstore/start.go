@@ -8,6 +8,7 @@ import (
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 // A partition without a row begins at the broker's cursor. After a restore that would lose messages, so the first Run
@@ -130,7 +131,7 @@ func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.Subs
 	})
 }
 
-func (s *Store) insertUnused(ctx context.Context, q clientinfo.Querier, part int64, next uint64) error {
+func (s *Store) insertUnused(ctx context.Context, q sqldialect.Querier, part int64, next uint64) error {
 	statements, err := s.statements(ctx, q)
 	if err != nil {
 		return err

@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 // statements is the SQL of a Store, in the dialect of its database.
 type statements struct {
-	dialect clientinfo.Dialect
+	dialect sqldialect.Dialect
 
 	// The cursor table.
 	create, move, read, insert, claim, forget string
@@ -21,11 +21,11 @@ type statements struct {
 }
 
 // statements detects the dialect at the first call.
-func (s *Store) statements(ctx context.Context, q clientinfo.Querier) (*statements, error) {
+func (s *Store) statements(ctx context.Context, q sqldialect.Querier) (*statements, error) {
 	if known := s.sql.Load(); known != nil {
 		return known, nil
 	}
-	dialect, err := clientinfo.DetectDialect(ctx, q)
+	dialect, err := sqldialect.Detect(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -35,10 +35,10 @@ func (s *Store) statements(ctx context.Context, q clientinfo.Querier) (*statemen
 
 func (c *Config) appliedTable() string { return c.Table + "_applied" }
 
-func newStatements(dialect clientinfo.Dialect, cfg *Config) *statements {
+func newStatements(dialect sqldialect.Dialect, cfg *Config) *statements {
 	placeholders := dialect
-	if cfg.Numbered && dialect == clientinfo.OtherSQL {
-		placeholders = clientinfo.PostgreSQL
+	if cfg.Numbered && dialect == sqldialect.Other {
+		placeholders = sqldialect.PostgreSQL
 	}
 	nameType, options := "VARCHAR(400)", ""
 	if dialect.IsMySQL() {

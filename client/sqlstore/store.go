@@ -13,6 +13,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 var (
@@ -119,7 +120,7 @@ func New(db *sql.DB, cfg Config) (*Store, error) {
 	case cfg.Tx != nil && cfg.Tx.Isolation == sql.LevelReadUncommitted:
 		return nil, errors.New("the isolation level must be READ COMMITTED or above")
 	}
-	if err := clientinfo.CheckTableName(cfg.Table); err != nil {
+	if err := sqldialect.CheckTableName(cfg.Table); err != nil {
 		return nil, err
 	}
 	return &Store{db: db, cfg: cfg, topic: topic, sql: new(atomic.Pointer[statements])}, nil
@@ -135,7 +136,7 @@ func (s *Store) Init(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return clientinfo.CreateTable(ctx, s.db, s.cfg.Table, statements.create)
+	return sqldialect.CreateTable(ctx, s.db, s.cfg.Table, statements.create)
 }
 
 // Next is the offset of the next message to apply of a partition; not ok: none
@@ -302,7 +303,7 @@ type rowState struct {
 }
 
 // readRow is nil if there is no row.
-func (s *Store) readRow(ctx context.Context, q clientinfo.Querier, partition int64) (*rowState, error) {
+func (s *Store) readRow(ctx context.Context, q sqldialect.Querier, partition int64) (*rowState, error) {
 	statements, err := s.statements(ctx, q)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/tapedeck/tapedeck/internal/clientinfo"
+	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
 
 // errConnectionLost marks the error of a transaction whose connection no longer works.
@@ -85,7 +85,7 @@ func (t *transaction) run(ctx context.Context, options *sql.TxOptions, idleSecon
 func (t *transaction) limitIdleTime(ctx context.Context, seconds int64) error {
 	text := strconv.FormatInt(seconds, 10)
 	switch dialect := t.sql.dialect; {
-	case dialect == clientinfo.PostgreSQL:
+	case dialect == sqldialect.PostgreSQL:
 		const query = `SELECT set_config('idle_in_transaction_session_timeout', $1, true), current_setting('lock_timeout'),
 			current_setting('transaction_isolation') IN ('repeatable read', 'serializable')`
 		return t.QueryRowContext(ctx, query, text+"s").Scan(new(string), &t.lockTimeout, &t.hasSnapshot)
@@ -113,17 +113,17 @@ func (t *transaction) withoutWaiting(ctx context.Context, work func() error) err
 	var limit, restore string
 	var restoreArgs []any
 	switch t.sql.dialect {
-	case clientinfo.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		limit = "SET LOCAL lock_timeout = '10ms'" // 0 would mean no limit
 		restore = "SELECT set_config('lock_timeout', $1, true)"
 		restoreArgs = []any{t.lockTimeout}
-	case clientinfo.MariaDB:
+	case sqldialect.MariaDB:
 		limit = "SET SESSION innodb_lock_wait_timeout = 0"
 		restore = "SET SESSION innodb_lock_wait_timeout = @tapedeck_lock"
-	case clientinfo.MySQL:
+	case sqldialect.MySQL:
 		limit = "SET SESSION innodb_lock_wait_timeout = 1" // its minimum, in seconds
 		restore = "SET SESSION innodb_lock_wait_timeout = @tapedeck_lock"
-	case clientinfo.SQLite, clientinfo.OtherSQL:
+	case sqldialect.SQLite, sqldialect.Other:
 		return work()
 	}
 	if err := t.exec(ctx, limit); err != nil {

@@ -1,4 +1,5 @@
-package clientinfo
+// Package sqldialect has what sqlstore and outbox know about the SQL database of a client. It imports no driver.
+package sqldialect
 
 import (
 	"context"
@@ -9,16 +10,16 @@ import (
 	"strconv"
 	"strings"
 	"time"
-)
 
-// This file has what sqlstore and outbox know about the client's SQL database. It imports no driver.
+	"github.com/tapedeck/tapedeck/internal/clientinfo"
+)
 
 // Dialect is a kind of SQL database.
 type Dialect uint8
 
 // Dialects.
 const (
-	OtherSQL Dialect = iota
+	Other Dialect = iota
 	PostgreSQL
 	MySQL
 	MariaDB
@@ -34,9 +35,9 @@ type Querier interface {
 
 var mysqlVersion = regexp.MustCompile(`^\d+\.\d+\.\d+($|-)`)
 
-// DetectDialect asks the server, because drivers can be wrapped. No query fails on PostgreSQL, where that would abort
+// Detect asks the server, because drivers can be wrapped. No query fails on PostgreSQL, where that would abort
 // a transaction.
-func DetectDialect(ctx context.Context, q Querier) (Dialect, error) {
+func Detect(ctx context.Context, q Querier) (Dialect, error) {
 	// The second pass keeps a passing failure from being taken for an unknown function.
 	for range 2 {
 		var version string
@@ -50,7 +51,7 @@ func DetectDialect(ctx context.Context, q Querier) (Dialect, error) {
 			return 0, fmt.Errorf("query the database: %w", err)
 		}
 	}
-	return OtherSQL, nil
+	return Other, nil
 }
 
 func dialectOf(version string) Dialect {
@@ -62,7 +63,7 @@ func dialectOf(version string) Dialect {
 	case mysqlVersion.MatchString(version):
 		return MySQL
 	}
-	return OtherSQL
+	return Other
 }
 
 // IsMySQL reports whether the database is MySQL or MariaDB.
@@ -153,7 +154,7 @@ func CreateTable(ctx context.Context, db *sql.DB, table, statement string) error
 		if err == nil || hasTable(ctx, db, table) {
 			return nil
 		}
-		if try == tries || !Sleep(ctx, 10*time.Millisecond<<try) {
+		if try == tries || !clientinfo.Sleep(ctx, 10*time.Millisecond<<try) {
 			return fmt.Errorf("create table %s: %w", table, err)
 		}
 	}
@@ -161,14 +162,4 @@ func CreateTable(ctx context.Context, db *sql.DB, table, statement string) error
 
 func hasTable(ctx context.Context, db *sql.DB, table string) bool {
 	return errors.Is(db.QueryRowContext(ctx, "SELECT 1 FROM "+table+" WHERE 1 = 0").Scan(new(int)), sql.ErrNoRows)
-}
-
-// Sleep returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -99,8 +99,10 @@ type topic struct {
 	certain   uint32 // partitions that a successful creation gave it
 	most      uint32 // partitions that anybody spoke of
 	compacted bool
-	redriven  []map[uint64]int // for each subscription whose dead letters may return: their count by payload
-	marked    map[uint64]int   // the copies that the final logs mark as redriven, by payload
+	idWindow  Moment                    // 0: not known
+	hasIDs    map[model.ProducerID]bool // the producers that have sent a message ID
+	redriven  []map[uint64]int          // for each subscription whose dead letters may return: their count by payload
+	marked    map[uint64]int            // the copies that the final logs mark as redriven, by payload
 }
 
 // grown says that a topic may have got partitions after it was made.
@@ -125,6 +127,7 @@ type sent struct {
 	op        int32 // first attempt
 	key       int32 // interned; 0: keyless
 	tag       int32 // interned
+	id        int32 // interned; 0: none; or ambiguousID
 	attempts  int32 // that may have happened
 	copies    int32 // found at distinct offsets
 	inFinal   int32 // of those, in a final log
@@ -196,7 +199,7 @@ func (j *judge) topic(name string) (int32, *topic) {
 	id := j.intern(name)
 	t := j.topics[id]
 	if t == nil {
-		t = &topic{}
+		t = &topic{hasIDs: map[model.ProducerID]bool{}}
 		j.topics[id] = t
 	}
 	return id, t
@@ -275,11 +278,17 @@ func (j *judge) readPublish(i int32, op *Op) {
 			at = int32(len(j.sent))
 			j.sentIndex[key] = at
 			j.sent = append(j.sent, sent{firstCall: Open, op: i, key: j.intern(m.Key), tag: j.intern(m.Tag),
-				writer: p.writer(), sequence: sequence, payload: m.Payload, tombstone: m.Tombstone})
+				writer: p.writer(), sequence: sequence, payload: m.Payload, tombstone: m.Tombstone, id: j.intern(m.ID)})
 		}
 		s := &j.sent[at]
 		if s.writer != p.writer() || s.sequence != sequence {
 			s.mixed = true
+		}
+		if (s.id != 0 || m.ID != "") && s.id != j.intern(m.ID) {
+			s.id = ambiguousID
+		}
+		if m.ID != "" && p.writer().exists {
+			t.hasIDs[p.Producer] = true
 		}
 		if op.maybe() {
 			s.attempts++
@@ -424,6 +433,11 @@ func (j *judge) readOps() {
 func (j *judge) readPublished(i int32, op *Op) {
 	pub := op.Publish
 	p := j.part(pub.Topic, pub.Partition)
+	if pub.mayBeRepeat() {
+		p.repeats = append(p.repeats, i)
+		p.watermark(i, op, pub.Offset+1, false)
+		return
+	}
 	if pub.Duplicate && pub.writer().exists {
 		p.retries = append(p.retries, i)
 	}

@@ -80,6 +80,9 @@ type (
 		Key     string `json:"key,omitempty"` // empty: keyless
 		Payload uint64 `json:"payload"`       // id or hash, unique per message
 		Tag     string `json:"tag,omitempty"` // what filters go by
+		// ID makes the partition drop repeats. Such a message is alone in its Publish, whose Duplicate then also
+		// stands for the offset of an earlier message with the ID.
+		ID string `json:"id,omitempty"`
 
 		Tombstone bool `json:"tombstone,omitempty"` // it deletes its key, and compaction may remove it
 	}
@@ -257,6 +260,8 @@ type (
 		Isolates    bool   `json:"isolates,omitempty"`     // a message that was never nacked has its last attempt alone
 		// Breaker says that a circuit breaker may keep a failure from using an attempt, and give attempts back.
 		Breaker bool `json:"breaker,omitempty"`
+		// IDWindow is the shortest time for which a topic remembers message IDs; 0: ten minutes.
+		IDWindow Moment `json:"id_window,omitempty"`
 		// Compacted says that a topic may be compacted at some time of the history.
 		Compacted bool `json:"compacted,omitempty"`
 		// Redriven says that each dead letter of a subscription may be republished to its topic once.
@@ -398,6 +403,8 @@ func (op *Op) validate() error {
 		return fmt.Errorf("it has the outcome %s but no return", op.Outcome)
 	case op.Publish != nil && op.Outcome == OutcomeOK && op.Publish.AnyPartition:
 		return fmt.Errorf("a publish that succeeded must name its partition")
+	case op.Publish != nil && op.Publish.hidesID():
+		return fmt.Errorf("a message with an id needs a publish of its own")
 	case op.Seek != nil && op.Outcome == OutcomeOK && op.Seek.Generation == 0:
 		return fmt.Errorf("a seek that succeeded must name its generation")
 	}

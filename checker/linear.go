@@ -21,7 +21,7 @@ type Budget struct {
 var DefaultBudget = Budget{Window: 200, Steps: 200_000, Total: 50_000_000}
 
 // Linear is what was found about one object: a partition as a log (append, read,
-// end), a producer's sequence in it (write, fence, retry), a subscription's cursor in
+// end), a producer's sequence in it (write, fence, retry), its message IDs (store, repeat), a subscription's cursor in
 // one partition as a register (ack, seek, read), or a name in the metadata (create,
 // delete, tell; of a producer: open).
 type Linear struct {
@@ -68,6 +68,7 @@ func (j *judge) linear(budget Budget) LinearReport {
 		if !p.topic.deleted {
 			report.Objects = append(report.Objects, search.narrow(func() Linear { return j.linearLog(search, p) }))
 			report.Objects = append(report.Objects, j.linearProducers(search, p)...)
+			report.Objects = append(report.Objects, j.linearIDs(search, p)...)
 		}
 	}
 	for _, s := range j.subs {

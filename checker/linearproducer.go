@@ -113,7 +113,7 @@ func (j *judge) linearProducers(search *search, p *part) []Linear {
 	for _, w := range list {
 		out = append(out, search.narrow(func() Linear {
 			o := Linear{Name: fmt.Sprintf("%s producer %d", p.name, w.id)}
-			j.checkProducing(search, &o, w, holes)
+			j.checkProducing(search, &o, w, holes || p.topic.hasIDs[w.id]) // a repeat takes a sequence
 			return o
 		}))
 	}

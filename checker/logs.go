@@ -20,6 +20,7 @@ type part struct {
 	list  []slot                 // by offset once sortOffsets ran; slots is gone then
 
 	retries []int32 // publishes of producers that were answered as duplicates
+	repeats []int32 // publishes with an ID that were answered as duplicates
 	begun   []begun
 	skips   []skip
 
@@ -97,6 +98,7 @@ func (j *judge) judgeLog(p *part) {
 	j.judgeTimes(p)
 	j.judgeKeys(p)
 	j.judgeProducers(p)
+	j.judgeIDs(p)
 	j.judgeWatermark(p)
 }
 
@@ -209,7 +211,8 @@ func (j *judge) identity(p *part, s *slot) (writer, model.Sequence, int32) {
 	if m != nil {
 		op = m.op
 	}
-	if s.writer.exists {
+	// A batch that was stored without its repeats does not tell the sequences with which its messages were sent.
+	if s.writer.exists && !p.topic.hasIDs[s.writer.producer] {
 		return s.writer, s.sequence, op
 	}
 	mayBeRepublished := s.ackOp == noOp && p.topic.republished(s.payload) > 0
@@ -324,7 +327,7 @@ func (p *part) shownBefore(t Moment) model.Offset {
 func (j *judge) judgeLost() {
 	for i := range j.h.Ops {
 		op := &j.h.Ops[i]
-		if op.Publish == nil || !op.done() {
+		if op.Publish == nil || !op.done() || op.Publish.mayBeRepeat() { // see judgeIDs
 			continue
 		}
 		pub := op.Publish

@@ -25,6 +25,7 @@ func (j *judge) readKept(op *Op) {
 		t.certain = max(t.certain, c.Partitions)
 	}
 	t.compacted = t.compacted || c.Compacted
+	t.readIDWindow(c)
 	if !t.created || c.Kept < t.kept {
 		t.kept = c.Kept
 	}

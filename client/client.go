@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -80,6 +81,7 @@ type Client struct {
 	silence time.Duration // of a stream, after which its node is given up
 
 	scheduleProducers producerPool
+	acceptsIDs        atomic.Bool // a node has said that the cluster deduplicates by message ID
 
 	producers   openSet[*Producer]   // see Shutdown
 	subscribers openSet[*Subscriber] // those that are consuming

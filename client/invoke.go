@@ -23,13 +23,19 @@ func (c *Client) invoke(ctx context.Context, n *node, r call.Client, stay bool) 
 		resp, err := n.pubsub.PublishBatch(ctx, &tapedeckv1.PublishBatchRequest{
 			Topic: r.Topic, TopicId: uint64(r.TopicID), Partition: uint32(r.Partition), Batch: r.Batch, Start: r.Start,
 			NoForward: stay && c.nodes.mayKnowBetter(n, r.Topic, uint32(r.Partition)), KeyHash: fromKeyHash(r.KeyHash),
+			Deduplicate: r.Deduplicate,
 		})
 		if err != nil {
 			return nil, err
 		}
-		return &call.PublishBatchResult{
+		result := &call.PublishBatchResult{
 			Base: model.Offset(resp.GetBase()), AppendTime: wall(resp.GetAppendTime()), Duplicate: resp.GetDuplicate(),
-		}, nil
+		}
+		for _, repeat := range resp.GetRepeats() {
+			result.Repeats = append(result.Repeats,
+				batch.Repeat{Index: repeat.GetIndex(), Offset: model.Offset(repeat.GetOffset())})
+		}
+		return result, nil
 	case *call.OpenProducerCall:
 		resp, err := n.pubsub.OpenProducer(ctx,
 			&tapedeckv1.OpenProducerRequest{Name: r.Name, Anonymous: r.Anonymous, ReserveEpochs: r.ReserveEpochs})
@@ -98,7 +104,7 @@ func (c *Client) invokeGetTopic(ctx context.Context, n *node, r *call.GetTopic) 
 			partitions[i].Err = e.model()
 		}
 	}
-	return &call.GetTopicResult{Topic: t, Partitions: partitions}, nil
+	return &call.GetTopicResult{Topic: t, Partitions: partitions, AcceptsIDs: resp.GetAcceptsIds()}, nil
 }
 
 func (c *Client) invokePull(ctx context.Context, n *node, r *call.Pull) (call.ClientResult, error) {

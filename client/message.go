@@ -15,6 +15,12 @@ import (
 
 // Message is a message to publish, or one that was received.
 type Message struct {
+	// ID is optional. A message whose ID was stored within the topic's ID window is not stored again; its Result is
+	// that of the first, marked Duplicate. A repeat must have the same key. Without one, the ID chooses the partition.
+	//
+	// A received message that is published again with its ID unchanged is a copy, and is always stored. To have it
+	// deduplicated, put the ID into a new Message.
+	ID         string
 	Key        []byte // messages of one key keep their order
 	Payload    []byte
 	Attributes map[string]string
@@ -33,7 +39,8 @@ type Message struct {
 	// with every change of owners and every seek. 0: fetched, not delivered.
 	Generation uint64
 
-	from *receipt // nil: not received from a subscription
+	from       *receipt // nil: not received from a subscription
+	receivedID string
 }
 
 // Ack says that a message received from a subscription was processed, without
@@ -83,6 +90,10 @@ func (m *Message) check(field string) error {
 	return nil
 }
 
+func (m *Message) isDeduplicated() bool { return m.ID != "" && m.ID != m.receivedID }
+
+func (m *Message) setReceivedID(id string) { m.ID, m.receivedID = id, id }
+
 func (m *Message) encode() batch.Message {
 	out := batch.Message{Key: m.Key, Payload: m.Payload}
 	if len(m.Attributes) > 0 {
@@ -90,6 +101,10 @@ func (m *Message) encode() batch.Message {
 			out.Attributes = append(out.Attributes, batch.Attribute{Name: name, Value: m.Attributes[name]})
 		}
 	}
+	if m.ID != "" {
+		out.SetID(m.ID)
+	}
+	out.IsCopy = !m.isDeduplicated() && out.ID() != ""
 	if m.Tombstone {
 		out.MarkTombstone()
 	}
@@ -110,11 +125,15 @@ func (m *Message) encodeCopy() batch.Message {
 
 func (out *Message) decode(topic string, m *batch.Message) {
 	out.Topic, out.Key, out.Payload, out.Tombstone = topic, m.Key, m.Payload, m.IsTombstone()
-	if len(m.Attributes) > 0 {
-		out.Attributes = make(map[string]string, len(m.Attributes))
-		for _, a := range m.Attributes {
-			out.Attributes[a.Name] = a.Value
+	for _, a := range m.Attributes {
+		if a.IsID() {
+			out.setReceivedID(a.Value)
+			continue
 		}
+		if out.Attributes == nil {
+			out.Attributes = make(map[string]string, len(m.Attributes))
+		}
+		out.Attributes[a.Name] = a.Value
 	}
 	if m.EventTime != 0 {
 		out.EventTime = time.Unix(0, int64(m.EventTime))

@@ -25,7 +25,7 @@ var ErrClosed = errors.New("closed")
 type Result struct {
 	Partition uint32
 	Offset    uint64
-	Duplicate bool // an earlier attempt had stored it; there is one copy
+	Duplicate bool // an earlier attempt, or an earlier message with its ID, is stored there; there is one copy
 }
 
 // ProducerOption changes a producer's defaults.

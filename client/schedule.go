@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
 )
@@ -30,7 +33,8 @@ type ScheduledMessage struct {
 }
 
 // Schedule stores up to 10,000 messages, all or none, and returns their IDs. Its retries create no
-// duplicates, but a new call after an Error with Maybe can.
+// duplicates, but a new call after an Error with Maybe can, unless the messages have a Message.ID. The repeat of such a
+// message is not stored, and gets the ID of the first.
 func (c *Client) Schedule(ctx context.Context, topic string, messages ...ScheduledMessage) ([]string, error) {
 	req := &tapedeckv1.ScheduleRequest{Topic: topic, Messages: make([]*tapedeckv1.ScheduledMessage, len(messages))}
 	for i := range messages {
@@ -38,6 +42,9 @@ func (c *Client) Schedule(ctx context.Context, topic string, messages ...Schedul
 		if req.Messages[i], err = messages[i].encode(fmt.Sprintf("messages[%d]", i)); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.checkAcceptsIDs(ctx, req); err != nil {
+		return nil, err
 	}
 	p, err := c.scheduleProducers.take(ctx, c)
 	if err != nil {
@@ -62,6 +69,23 @@ func (c *Client) Schedule(ctx context.Context, topic string, messages ...Schedul
 	return ids, nil
 }
 
+// checkAcceptsIDs refuses message IDs that a node might ignore.
+func (c *Client) checkAcceptsIDs(ctx context.Context, req *tapedeckv1.ScheduleRequest) error {
+	hasID := func(m *tapedeckv1.ScheduledMessage) bool { return m.GetMessage().GetId() != "" }
+	if c.acceptsIDs.Load() || !slices.ContainsFunc(req.GetMessages(), hasID) {
+		return nil
+	}
+	t, err := c.GetTopic(ctx, &tapedeckv1.GetTopicRequest{Topic: req.GetTopic()})
+	if err != nil {
+		return err
+	}
+	if !t.GetAcceptsIds() {
+		return fromModel(session.IDsUnsupported(), false)
+	}
+	c.acceptsIDs.Store(true) // the cluster version never falls
+	return nil
+}
+
 func (s *ScheduledMessage) encode(field string) (*tapedeckv1.ScheduledMessage, error) {
 	m := s.Message
 	if err := m.check(field); err != nil {
@@ -72,7 +96,14 @@ func (s *ScheduledMessage) encode(field string) (*tapedeckv1.ScheduledMessage, e
 	if m.Tombstone {
 		out.Message.Tombstone = new(true)
 	}
-	if len(m.Attributes) > 0 { // protobuf cannot encode invalid text
+	if m.isDeduplicated() {
+		out.Message.Id = new(m.ID)
+	} else if m.ID != "" {
+		out.Message.Attributes = map[string]string{}
+		maps.Copy(out.Message.Attributes, m.Attributes)
+		out.Message.Attributes[batch.IDAttribute] = m.ID
+	}
+	if len(m.Attributes) > 0 || m.ID != "" { // protobuf cannot encode invalid text
 		encoded := m.encode()
 		if err := encoded.Check(field, model.MaxLargeMessageBytes); err != nil {
 			return nil, fromModel(err, false)
@@ -115,6 +146,7 @@ func (c *Client) Scheduled(ctx context.Context, topic string) iter.Seq2[Schedule
 				wire := s.GetMessage()
 				m := &Message{Topic: topic, Key: wire.GetKey(), Payload: wire.GetPayload(), Attributes: wire.GetAttributes(),
 					Tombstone: wire.GetTombstone()}
+				m.setReceivedID(wire.GetId())
 				if wire.GetEventTime() != nil {
 					m.EventTime = wire.GetEventTime().AsTime()
 				}

@@ -178,6 +178,7 @@ func (t *Tail) deliver(res *tapedeckv1.TailResponse, yield func(*Message, error)
 func fetchedMessage(topic string, m *tapedeckv1.FetchedMessage) *Message {
 	out := &Message{Topic: topic, Partition: m.GetPartition(), Offset: m.GetOffset(), Key: m.GetKey(),
 		Payload: m.GetPayload(), Attributes: m.GetAttributes(), Tombstone: m.GetTombstone(),
+		ID: m.GetId(), receivedID: m.GetId(),
 		AppendTime: time.Unix(0, int64(wall(m.GetAppendTime())))}
 	if at := wall(m.GetEventTime()); at != 0 {
 		out.EventTime = time.Unix(0, int64(at))

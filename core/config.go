@@ -106,6 +106,8 @@ type Limits struct {
 	NodeScheduleBytes int           // ScheduleBytes of all topics together, 256 MiB
 	TransferBytes     int           // scheduled messages that are being released or copied, 64 MiB
 	BackgroundReads   int           // concurrent reads of scheduled messages and, apart from them, redrive steps, 32 each
+	MaxIDs            int           // message IDs that a partition remembers, 2,000,000
+	NodeIDs           int           // those of all replicas on a node, 16,777,216
 	AppendWindowBytes int           // large batches in flight from this node's clients, 16 MiB, then others wait
 
 	// MaxProducerNames is for tests; 0 means 1,000,000. Replicas diverge unless it is the same on all nodes for good.
@@ -171,6 +173,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.ObjectPageEntries, 256)
 	def(&l.MaxProducers, 10_000)
 	def(&l.NodeScheduleBytes, 256<<20)
+	def(&l.NodeIDs, 16<<20)
 	def(&l.TransferBytes, 64<<20)
 	def(&l.BackgroundReads, 32)
 	def(&l.AppendWindowBytes, 16<<20)

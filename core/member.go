@@ -138,7 +138,7 @@ func newPartition(g model.Group, c *Config) *partition.Machine {
 		HotBytes: l.HotBytes, Waiting: l.Waiting, MaxProducers: l.MaxProducers, SegmentBytes: l.SegmentBytes,
 		SegmentAge: l.SegmentAge, MaxBatchBytes: l.MaxBatchBytes, MaxSegments: l.MaxSegments,
 		ScheduleBytes: l.ScheduleBytes, MaxScheduled: l.MaxScheduled, CompactionKeys: l.CompactionKeys,
-		CompactionRate: l.CompactionRate, FreeLow: l.FreeLow, MaxScheduledBytes: l.MaxScheduledBytes},
+		CompactionRate: l.CompactionRate, FreeLow: l.FreeLow, MaxScheduledBytes: l.MaxScheduledBytes, MaxIDs: l.MaxIDs},
 		Unpack: c.Unpack, Pack: c.Pack, Choice: c.Choice})
 }
 
@@ -291,6 +291,11 @@ func (m *member) WallShared() bool { return slices.ContainsFunc(m.s.peers.all, m
 // Propose implements group.Host.
 func (m *member) Propose(data []byte) bool {
 	return !m.s.journal.full(len(data)) && m.r.Propose(data)
+}
+
+// ProposePair implements group.Host.
+func (m *member) ProposePair(first, second []byte) bool {
+	return !m.s.journal.full(len(first)+len(second)) && m.r.Propose(first, second)
 }
 
 // Probe implements group.Host.

@@ -24,6 +24,7 @@ type Shard struct {
 	compactions int // that are running
 	partlyRead  nodelimit.PartlyRead
 	scheduling  nodelimit.Scheduling
+	ids         idBudget
 	watermarks  watch.Table
 	watchServer *watch.Server
 

@@ -111,6 +111,7 @@ type Load struct {
 
 	ProducerNames   meta.NameCounts
 	Producers       partition.ProducerCounts // of the replicas here
+	MessageIDs      int                      // that the replicas here remember
 	CheckpointBytes int64                    // of the state in the last checkpoint
 }
 
@@ -137,6 +138,8 @@ func (s *Shard) Load() Load {
 	for _, m := range s.members {
 		if p, ok := m.machine.(*partition.Machine); ok {
 			partition.CountProducers(p, &l.Producers)
+			ids, _ := partition.RememberedIDs(p)
+			l.MessageIDs += ids
 		}
 		if m.r.Leading() {
 			l.Leading++

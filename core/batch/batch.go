@@ -12,7 +12,8 @@
 //	16 appendTime i64  nanoseconds since the Unix epoch
 //	24 stampFlags u64  bit 0 stamped by a leader, bit 1 start, bit 2 untrusted time, bit 3 verified,
 //	                   bit 4 has a timestamp bound, bit 5 the append time counts toward it,
-//	                   bit 6 the append time replaces all timestamps, bit 7 a gap, bits 16-63 the bound in ms
+//	                   bit 6 the append time replaces all timestamps, bit 7 a gap, bit 8 has IDs,
+//	                   bits 16-63 the bound in ms
 //	32 crc        u32  crc32c of [36,size)
 //	36 size       u32  bytes of the whole batch, stamp included
 //	40 version    u16  1

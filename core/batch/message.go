@@ -17,6 +17,8 @@ type Message struct {
 	Key, Payload []byte
 	Attributes   []Attribute // encoded sorted by name
 	EventTime    model.Wall  // 0: none
+	// IsCopy publishes the message with its ID, but without deduplication. It is not encoded.
+	IsCopy bool
 }
 
 // Size is the message's encoded length in bytes, before compression.

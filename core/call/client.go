@@ -59,6 +59,8 @@ type (
 		Times batch.StampFlags
 		// KeyHash has placed the keys, if the batch has a map version.
 		KeyHash model.KeyHash
+		// Deduplicate drops the messages whose IDs the partition remembers. Otherwise they are stored as copies.
+		Deduplicate bool
 	}
 	// PublishBatchResult gives the first message's offset.
 	PublishBatchResult struct {
@@ -67,6 +69,7 @@ type (
 		Duplicate  bool
 		// LogAppendTime says that AppendTime is the timestamp of the messages.
 		LogAppendTime bool
+		Repeats       []batch.Repeat // as in Appended
 	}
 
 	// Fetch reads without a subscription.
@@ -300,6 +303,8 @@ type (
 
 		// Scheduled is the partition that holds the scheduled messages; nil if the topic never had any.
 		Scheduled *PartitionStatus
+
+		AcceptsIDs bool // the cluster version has message IDs
 	}
 	// PartitionStatus is one partition's; Err tells why the rest is missing.
 	PartitionStatus struct {

@@ -16,6 +16,8 @@ import (
 type Append struct {
 	Batch []byte // unstamped, checked by the gateway (batch.Parse)
 	Start bool   // the producer accepts to start anew after SEQUENCE_UNKNOWN
+	// IDs lists the messages that are dropped if the partition remembers their ID. It needs cluster version 8.
+	IDs batch.IDList
 }
 
 // Appended answers Append.
@@ -25,6 +27,8 @@ type Appended struct {
 	Duplicate  bool
 	// LogAppendTime says that AppendTime is the timestamp of the messages; see batch.StampLogAppendTime.
 	LogAppendTime bool
+	// Repeats were dropped for their IDs. Base is the offset of the first other message; see batch.Locate.
+	Repeats []batch.Repeat
 }
 
 // Read asks for stored batches from Offset on. Any replica serves what is below
@@ -119,6 +123,8 @@ type Located struct {
 	Missing []model.NodeID
 	// Warnings describe background work that has paused or failed. They need cluster version 5.
 	Warnings []string
+	// RemembersIDs says that the partition would drop the repeat of some message ID. It needs cluster version 8.
+	RemembersIDs bool
 	// Gaps are not sent to other nodes. A gateway adds those that it needs, and lowers HighWatermark and Offset to the
 	// start of one that ends the log.
 	Gaps Gaps
@@ -130,7 +136,7 @@ func (m *Located) LastPosition() model.Offset { return m.Gaps.Skip(m.HighWaterma
 func locatedFields() tagged.Fields[any] {
 	warnings := from(func(m *Located) *[]string { return &m.Warnings })
 	code := func(c *wire.Codec, list *[]string) { wire.Slice(c, list, wire.String[string]) }
-	return tagged.Of(tagged.List(1, "the warnings of a partition", compat.V5, warnings, code))
+	return tagged.Of(tagged.List(1, "the warnings of a partition", compat.V5, warnings, code), remembersIDsField())
 }
 
 // Fence bars epochs of a producer older than Epoch from this partition.

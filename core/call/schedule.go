@@ -23,6 +23,9 @@ type ScheduleResult struct {
 	IDs       []string
 	Times     []model.Wall
 	Duplicate bool
+	// Repeated marks the messages that were dropped for their message ID, if any was. Such a message has the ID of
+	// the first one, and no time.
+	Repeated []bool
 }
 
 // ListScheduled reads a page of a topic's pending messages.

@@ -26,7 +26,17 @@ var TopicSettings = SettingsTable[model.TopicSettings]{[]settingsRow[model.Topic
 	topicSetting[model.TimestampType]{name: "message.timestamp.type", check: checkTimestampType, reset: model.CreateTime,
 		tag: firstSettingTag, since: compat.V5, code: wire.Uint[model.TimestampType],
 		field: func(s *model.TopicSettings) *model.TimestampType { return &s.TimestampType }},
+	topicSetting[time.Duration]{name: "id_window", check: checkIDWindow, reset: model.DefaultIDWindow, optional: true,
+		tag: 72, since: compat.V8, code: (*wire.Codec).Duration,
+		field: func(s *model.TopicSettings) *time.Duration { return &s.IDWindow }},
 }}
+
+func checkIDWindow(name string, d time.Duration) *model.Error {
+	if d < model.MinIDWindow || d > model.MaxIDWindow {
+		return model.Invalid(name, "%v is outside the range 1s to 24h", d)
+	}
+	return nil
+}
 
 func checkTimestampType(name string, t model.TimestampType) *model.Error {
 	if t != model.LogAppendTime {

@@ -205,7 +205,7 @@ func forwardedCalls() []row {
 func partitionRequests() []row {
 	return []row{
 		// The producer's sequence identifies a repeated batch.
-		{call: is[Append](), kind: 1, since: v1, response: is[Appended](),
+		{call: is[Append](), kind: 1, since: v1, response: is[Appended](), fields: appendFields(),
 			effect: writes, wait: noWait,
 			repeatable: from(func(r *Append) bool { return batch.View(r.Batch).Producer() != 0 })},
 		{call: is[Read](), kind: 3, since: v1, response: is[ReadResult](),

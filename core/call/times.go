@@ -80,5 +80,5 @@ func CodeTimeSpans(c *wire.Codec, spans *[]TimeSpan) {
 
 func appendedFields() tagged.Fields[any] {
 	field := from(func(r *Appended) *bool { return &r.LogAppendTime })
-	return tagged.Of(tagged.Value(1, "LogAppendTime", compat.V5, field, (*wire.Codec).Bool))
+	return tagged.Of(tagged.Value(1, "LogAppendTime", compat.V5, field, (*wire.Codec).Bool), repeatsField())
 }

@@ -28,6 +28,7 @@ const (
 	PartitionProducers
 	ScheduledMessages
 	ScheduledBytes
+	PartitionIDs
 
 	ClientConnections
 	ConnectionQuota
@@ -36,6 +37,7 @@ const (
 	DiskBytes
 	DiskInodes
 	Memory
+	NodeIDs
 
 	limitCount
 )
@@ -62,6 +64,7 @@ var names = [limitCount]string{
 	PartitionProducers:    "partition_producers",
 	ScheduledMessages:     "scheduled_messages",
 	ScheduledBytes:        "scheduled_bytes",
+	PartitionIDs:          "partition_message_ids",
 	ClientConnections:     "client_connections",
 	ConnectionQuota:       "connection_quota",
 	LongPolls:             "long_polls",
@@ -69,6 +72,7 @@ var names = [limitCount]string{
 	DiskBytes:             "disk_bytes",
 	DiskInodes:            "disk_inodes",
 	Memory:                "memory",
+	NodeIDs:               "node_message_ids",
 }
 
 // String returns the value of the metric's label.

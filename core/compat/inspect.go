@@ -38,6 +38,9 @@ func OfEntry(g model.GroupID, data []byte) (Version, error) {
 	case len(data) >= batch.HeaderSize && binary.LittleEndian.Uint32(data) == batch.Magic:
 		ofFormat, err := Batch.Since(uint32(binary.LittleEndian.Uint16(data[batchFormatAt:])))
 		view := batch.View(data)
+		if view.StampFlags()&batch.StampHasIDs != 0 {
+			return max(ofFormat, V8), err
+		}
 		if view.HasLogAppendTime() {
 			return max(ofFormat, V5), err
 		}

@@ -121,7 +121,7 @@ var table = [...]struct {
 
 	PartitionCommand: {"partition command format", []numbers{{1, 1, V1}}},
 	PartitionCommandKind: {"partition command", []numbers{
-		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 31, V4}, {35, 35, V5}, {36, 37, V7},
+		{1, 6, V1}, {7, 12, V2}, {13, 16, V3}, {25, 26, V3}, {30, 31, V4}, {35, 35, V5}, {36, 37, V7}, {40, 42, V8},
 	}},
 	PartitionSnapshot: {"partition snapshot format", []numbers{
 		{1, 1, V1}, {2, 2, V2}, {3, 3, V3}, {4, 4, V4}, {5, 5, V5}, {6, 6, V7}, {7, 7, V8},

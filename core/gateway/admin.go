@@ -121,7 +121,8 @@ func (g *Gateway) getTopic(rq *request, c *call.GetTopic) {
 		return
 	}
 	fresh(g, rq, lookTopic(c.Name, named{}), func(t *model.Topic) {
-		out := &call.GetTopicResult{Topic: *t, Partitions: make([]call.PartitionStatus, len(t.Partitions))}
+		out := &call.GetTopicResult{Topic: *t, Partitions: make([]call.PartitionStatus, len(t.Partitions)),
+			AcceptsIDs: g.h.Catalog().ClusterVersion() >= call.MessageIDs.Since}
 		out.Tiering = g.topicTiering(t)
 		out.SurvivesRackLoss, out.RackRisk = reconcile.RackRisk(g.h.Catalog(), t)
 		out.DeadLetterSources = deadLetterSources(g.h.Catalog(), t.Name)

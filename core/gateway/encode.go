@@ -21,6 +21,7 @@ type encodedBatch struct {
 	indexes   []int // of its messages in the request
 	batch     batch.View
 	times     batch.StampFlags
+	ids       batch.IDList
 }
 
 func (rq *request) ended() bool { return rq.done }
@@ -40,10 +41,12 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
 		Run: func() { batches, err = encodeBatches(c, &topic, keyless, indexes) },
 		Done: func() {
+			hasIDs := false
 			for _, b := range batches {
 				g.stampVerified(b.batch, b.times)
+				hasIDs = hasIDs || len(b.ids) > 0
 			}
-			then(batches, err)
+			g.allowIDs(rq, hasIDs, func() { then(batches, err) })
 		},
 	})
 }
@@ -69,15 +72,16 @@ func encodeBatches(c *call.Publish, t *model.Topic, keyless model.Partition, ind
 		o := batch.Options{Producer: c.Producer, Epoch: c.Epoch, Sequence: c.Sequence}
 		messages := make([]batch.Message, len(parts[partition]))
 		for i, at := range parts[partition] {
-			if messages[i] = c.Messages[at]; len(messages[i].Key) > 0 && !c.HasPartition {
+			if messages[i] = c.Messages[at]; !c.HasPartition && len(messages[i].PlacementKey()) > 0 {
 				o.MapVersion = t.MapVersion
 			}
 		}
 		v := batch.Encode(messages, o)
-		if err := checkBatchSize(v, t); err != nil {
+		ids := batch.IDsOf(messages)
+		if err := cmp.Or(checkBatchSize(v, t), checkIDCount(ids)); err != nil {
 			return nil, err
 		}
-		out = append(out, encodedBatch{partition, parts[partition], v, batch.TimesOf(messages)})
+		out = append(out, encodedBatch{partition, parts[partition], v, batch.TimesOf(messages), ids})
 	}
 	return out, nil
 }

@@ -95,17 +95,16 @@ func split(c *call.Publish, t *model.Topic, keyless model.Partition, places []in
 	parts := map[model.Partition][]int{}
 	for _, i := range places {
 		to := keyless
-		switch {
-		case c.HasPartition:
+		if c.HasPartition {
 			to = c.Partition
-		case len(c.Messages[i].Key) > 0:
-			to = batch.PartitionIn(t, c.Messages[i].Key)
+		} else if key := c.Messages[i].PlacementKey(); len(key) > 0 {
+			to = batch.PartitionIn(t, key)
 		}
 		parts[to] = append(parts[to], i)
 	}
 	if c.Producer != 0 && !c.HasPartition && n > 1 {
 		for i := range c.Messages {
-			if len(c.Messages[i].Key) == 0 {
+			if len(c.Messages[i].PlacementKey()) == 0 {
 				return nil, model.Invalid(fmt.Sprintf("messages[%d]", i),
 					"has no key; an idempotent publish needs a key or a partition, so that a retry reaches the same partition")
 			}
@@ -145,7 +144,7 @@ type publishing struct {
 func (p *publishing) sendAll(t *model.Topic, batches []encodedBatch) {
 	p.left = len(batches)
 	for _, b := range batches {
-		p.send(t, b.partition, b.indexes, &call.Append{Batch: b.batch, Start: p.c.Start})
+		p.send(t, b.partition, b.indexes, &call.Append{Batch: b.batch, Start: p.c.Start, IDs: b.ids})
 	}
 }
 
@@ -155,7 +154,8 @@ func (p *publishing) send(t *model.Topic, part model.Partition, places []int, re
 			r := call.MessageResult{Partition: part, Err: err}
 			if err == nil {
 				a := resp.(*call.Appended)
-				r.Offset, r.Duplicate = a.Base+model.Offset(i), a.Duplicate
+				r.Offset, r.Duplicate = batch.Locate(i, a.Base, a.Repeats)
+				r.Duplicate = r.Duplicate || a.Duplicate
 			} else if err.Reason == model.ReasonStaleMap {
 				p.stale = append(p.stale, at)
 			}
@@ -234,14 +234,16 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			g.reply(rq, nil, err)
 			return
 		}
-		appendBatch := func() {
-			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
+		appendBatch := func(ids batch.IDList) {
+			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start, IDs: ids}, func(a *call.Appended) {
 				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
-					LogAppendTime: a.LogAppendTime}, nil)
+					LogAppendTime: a.LogAppendTime, Repeats: a.Repeats}, nil)
 			})
 		}
 		g.checkMessageSizes(rq, v, t, func() {
-			g.checkBatchKeys(rq, v, t, func() { g.verify(rq, c, t, appendBatch) })
+			g.checkBatchKeys(rq, v, t, func() {
+				g.verify(rq, c, t, func() { g.findIDs(rq, c, t, appendBatch) })
+			})
 		})
 	})
 }

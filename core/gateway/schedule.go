@@ -36,17 +36,19 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 			g.reply(rq, nil, err)
 			return
 		}
-		var v batch.View
+		var staged *call.Append
 		topic := *t
 		g.h.Submit(&work.Job{
 			Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: size, Inline: size <= work.InlineBytes, Canceled: rq.ended,
-			Run: func() { v, err = encodeScheduled(c, times, &topic) },
+			Run: func() { staged, err = encodeScheduled(c, times, &topic) },
 			Done: func() {
 				if err != nil {
 					g.reply(rq, nil, err)
 					return
 				}
-				g.withStaging(rq, &topic, func(staging *model.Topic) { g.stage(rq, c, staging, v, times) })
+				g.allowIDs(rq, len(staged.IDs) > 0, func() {
+					g.withStaging(rq, &topic, func(staging *model.Topic) { g.stage(rq, c, staging, staged, times) })
+				})
 			},
 		})
 	})
@@ -70,7 +72,7 @@ func (g *Gateway) dueTimes(messages []call.ScheduledMessage) ([]model.Wall, *mod
 	return times, nil
 }
 
-func encodeScheduled(c *call.Schedule, times []model.Wall, t *model.Topic) (batch.View, *model.Error) {
+func encodeScheduled(c *call.Schedule, times []model.Wall, t *model.Topic) (*call.Append, *model.Error) {
 	records := make([]batch.Message, len(c.Messages))
 	for i := range c.Messages {
 		records[i] = c.Messages[i].Message
@@ -78,12 +80,14 @@ func encodeScheduled(c *call.Schedule, times []model.Wall, t *model.Topic) (batc
 	if err := checkMessages(records, maxMessage(t)); err != nil {
 		return nil, err
 	}
+	// The staging log drops the repeats. A release is a copy, which the topic always stores.
+	ids := batch.IDsOf(records)
 	for i, m := range c.Messages {
 		m.Due = times[i]
 		records[i] = schedule.Encode(&m)
 	}
 	v := batch.Encode(records, batch.Options{Producer: c.Producer, Epoch: c.Epoch, Sequence: c.Sequence})
-	return v, checkBatchSize(v, t)
+	return &call.Append{Batch: v, Start: c.Start, IDs: ids}, checkBatchSize(v, t)
 }
 
 func (g *Gateway) withStaging(rq *request, t *model.Topic, then func(*model.Topic)) {
@@ -114,11 +118,19 @@ func (g *Gateway) withStaging(rq *request, t *model.Topic, then func(*model.Topi
 	})
 }
 
-func (g *Gateway) stage(rq *request, c *call.Schedule, staging *model.Topic, v batch.View, times []model.Wall) {
-	askFor(g, rq, staging.Partitions[0], &call.Append{Batch: v, Start: c.Start}, func(a *call.Appended) {
+func (g *Gateway) stage(rq *request, c *call.Schedule, staging *model.Topic, req *call.Append, times []model.Wall) {
+	askFor(g, rq, staging.Partitions[0], req, func(a *call.Appended) {
 		out := &call.ScheduleResult{IDs: make([]string, len(times)), Times: times, Duplicate: a.Duplicate}
+		if len(a.Repeats) > 0 {
+			out.Repeated = make([]bool, len(times))
+		}
 		for i := range times {
-			if out.IDs[i] = schedule.FormatID(staging, a.Base+model.Offset(i)); a.Duplicate {
+			offset, isRepeat := batch.Locate(i, a.Base, a.Repeats)
+			out.IDs[i] = schedule.FormatID(staging, offset)
+			if isRepeat {
+				out.Repeated[i] = true
+				times[i] = 0
+			} else if a.Duplicate {
 				times[i] = c.Messages[i].Due
 			}
 		}

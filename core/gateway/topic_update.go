@@ -81,7 +81,12 @@ func (u *topicUpdate) run(then func()) {
 		exceedsLimit := slices.ContainsFunc(logs, func(l *call.Located) bool {
 			return l.Bytes > lowered.bytes || u.hasExpired(l, lowered.age)
 		})
+		remembersIDs := slices.ContainsFunc(logs, func(l *call.Located) bool { return l.RemembersIDs })
 		switch {
+		case grows && remembersIDs:
+			u.refuse(fmt.Sprintf("remembers message IDs. More partitions would move keys and IDs, so that a repeat "+
+				"would be stored again. Stop the publishers that set IDs, wait for the id_window of %v, and add the "+
+				"partitions", t.IDWindow()), u.partitionsFlag())
 		case countFrom(logs, nil) == 0:
 			then()
 		case grows && cleanup.Compacts():

@@ -88,6 +88,8 @@ type Host interface {
 	LastForwardStep() model.Wall
 	// Propose hands data to raft, which owns it from then on. False: dropped, nothing changed.
 	Propose(data []byte) bool
+	// ProposePair is Propose for two adjacent entries. It takes both or neither.
+	ProposePair(first, second []byte) bool
 	// Reply answers a request. err != nil wins over resp.
 	Reply(ref Ref, resp call.Response, err *model.Error)
 	// ReadIndex asks for a linearizable point; coalesced by the host. If leadership is
@@ -138,6 +140,8 @@ type Host interface {
 	LocalLogStart(g model.GroupID) model.Offset
 	// ReserveDisk takes space for a command that carries batches, or says why they do not fit.
 	ReserveDisk(batchBytes int) *model.Error
+	// ReserveIDs takes room for new message IDs, or says why the node has none.
+	ReserveIDs(count int) *model.Error
 
 	// Partition groups only. Segment writes are FIFO per partition.
 	SegmentAppend(batch []byte) // stamped; base must be the previous one's next

@@ -29,6 +29,8 @@ func (*Offline) Propose([]byte) bool {
 	return false
 }
 
+func (h *Offline) ProposePair(first, _ []byte) bool { return h.Propose(first) }
+
 func (*Offline) Reply(Ref, call.Response, *model.Error)  { leadersOnly() }
 func (*Offline) ReadIndex(Ref)                           { leadersOnly() }
 func (*Offline) Ask(uint64, model.GroupID, call.Request) { leadersOnly() }
@@ -48,6 +50,7 @@ func (h *Offline) Compactions() *int                 { return &h.compactions }
 func (h *Offline) Scheduling() *nodelimit.Scheduling { return &h.scheduling }
 func (h *Offline) PartlyRead() *nodelimit.PartlyRead { return &h.partlyRead }
 
+func (*Offline) ReserveIDs(int) *model.Error              { return nil }
 func (*Offline) Now() model.Mono                          { return 0 }
 func (*Offline) Wall() model.Wall                         { return 0 }
 func (*Offline) WallTrusted() bool                        { return false }

@@ -134,6 +134,9 @@ func PlanConfig(t *model.Topic, changes []ConfigChange) (*ConfigPlan, *Error) {
 	if t.Settings.TimestampType == 0 && request.TimestampType == model.CreateTime {
 		request.TimestampType = 0 // it is the default already
 	}
+	if t.Settings.IDWindow == 0 && request.IDWindow == model.DefaultIDWindow {
+		request.IDWindow = 0 // likewise
+	}
 
 	result := &model.Topic{Settings: after.TopicSettings, Cleanup: after.cleanup,
 		KafkaConfig: t.KafkaConfig.Patch(set, remove)}

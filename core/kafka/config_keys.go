@@ -153,6 +153,14 @@ var configKeys = []configKey{
 		doc: fileDoc},
 	{name: "segment.jitter.ms", syntax: longFrom(0), byDefault: "0", doc: segmentDoc},
 	{name: "segment.ms", syntax: longFrom(1), byDefault: "604800000", doc: segmentDoc},
+	{name: "tapedeck.id.window.ms", syntax: longFrom(1), byDefault: millisText(model.DefaultIDWindow), unlisted: true,
+		doc: "How long Tapedeck drops the repeats of a message ID. Kafka's producers are not affected.",
+		get: func(s topicSettings) string { return millisText(cmp.Or(s.IDWindow, model.DefaultIDWindow)) },
+		set: func(s *topicSettings, value string) { s.IDWindow = durationOf(value) },
+		supports: func(_ topicSettings, value string) bool {
+			return durationOf(value) >= model.MinIDWindow && durationOf(value) <= model.MaxIDWindow
+		},
+		advice: "1000 to " + millisText(model.MaxIDWindow)},
 	{name: "unclean.leader.election.enable", syntax: boolean, byDefault: "false",
 		synonym: "unclean.leader.election.enable", doc: noEffect + "which never elects a replica that lacks records.",
 		supports: only("false"), advice: "false"},

@@ -124,6 +124,7 @@ type TopicSettings struct {
 	LocalRetentionTime time.Duration
 	MaxMessageBytes    uint32        // 0: MaxMessageBytes
 	TimestampType      TimestampType // 0: CreateTime
+	IDWindow           time.Duration // 0: DefaultIDWindow
 }
 
 // RetentionForever is the retention time of a topic whose messages never expire by age.

@@ -40,6 +40,10 @@ func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how ma
 		h.Reply(ref, nil, err)
 		return nil
 	}
+	if err := req.IDs.Check(v.Count()); err != nil {
+		h.Reply(ref, nil, model.Invalid("ids", "cannot be read: %v", err))
+		return nil
+	}
 	if l.broken {
 		h.Reply(ref, nil, unavailable("the leader is recovering from a rejected log entry"))
 		return nil
@@ -50,7 +54,7 @@ func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how ma
 	}
 	to := standing{}
 	if v.Producer() != 0 {
-		if how.patient && m.wait(h, ref, v, req.Start) {
+		if how.patient && m.wait(h, ref, v, req) {
 			return nil
 		}
 		if !how.sure && m.lacks(v, req.Start) {
@@ -66,13 +70,13 @@ func (m *Machine) admitOne(h group.Host, ref group.Ref, req *call.Append, how ma
 		h.Reply(ref, nil, err)
 		return nil
 	}
-	if r := l.transfers.releaser; r != nil {
-		if err := r.Admit(v, l.next); err != nil {
-			h.Reply(ref, nil, err)
-			return nil
-		}
+	var isProposed bool
+	if len(req.IDs) > 0 {
+		isProposed = m.admitWithIDs(h, ref, v, req, to)
+	} else {
+		isProposed = m.proposeBatch(h, ref, v, req.Start, to, nil)
 	}
-	if !m.proposeBatch(h, ref, v, req.Start, to) {
+	if !isProposed {
 		return nil
 	}
 	return v
@@ -108,8 +112,8 @@ func (m *Machine) confirm(h group.Host, ref group.Ref, req *call.Append) {
 }
 
 // wait keeps a batch that came before its predecessor.
-func (m *Machine) wait(h group.Host, ref group.Ref, v batch.View, start bool) bool {
-	if !m.lacks(v, start) || m.cfg.Choice.Rare(choice.EarlyRefused) || !m.lead.keep(h.Now(), ref, v, start) {
+func (m *Machine) wait(h group.Host, ref group.Ref, v batch.View, req *call.Append) bool {
+	if !m.lacks(v, req.Start) || m.cfg.Choice.Rare(choice.EarlyRefused) || !m.lead.keep(h.Now(), ref, v, req) {
 		return false
 	}
 	h.Probe(probe.BatchWaits)
@@ -118,9 +122,16 @@ func (m *Machine) wait(h group.Host, ref group.Ref, v batch.View, start bool) bo
 }
 
 // proposeBatch stamps and proposes; to is the producer's standing after it. It
-// has answered if it returns false.
-func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start bool, to standing) bool {
+// has answered if it returns false. ids is nil unless the batch was sent with IDs.
+func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start bool, to standing,
+	ids *publishedIDs) bool {
 	l := m.lead
+	if r := l.transfers.releaser; r != nil {
+		if err := r.Admit(v, l.next); err != nil {
+			h.Reply(ref, nil, err)
+			return false
+		}
+	}
 	if l.activeBytes > 0 && (l.activeBytes+uint64(len(v)) > m.rollBytes() || m.cfg.Choice.Rare(choice.RollNow)) {
 		h.Probe(probe.SegmentRolledBySize)
 		m.proposeRoll(h)
@@ -133,6 +144,11 @@ func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start 
 	if start {
 		flags |= batch.StampStart
 	}
+	var repeats []batch.Repeat
+	if ids != nil {
+		flags |= batch.StampHasIDs
+		repeats = ids.repeats
+	}
 	at, untrusted := l.source.Stamp(group.ReadClocks(h), &l.clock)
 	switch {
 	case untrusted:
@@ -142,12 +158,14 @@ func (m *Machine) proposeBatch(h group.Host, ref group.Ref, v batch.View, start 
 		h.Probe(probe.TimeHeld)
 	}
 	v.StampWith(l.next, at, flags)
-	if !h.Propose(v) {
+	if !l.proposeStamped(h, v, ids) {
 		h.Reply(ref, nil, throttled(retrySoon, "replication is behind"))
 		return false
 	}
 	l.moveClock(h, at, untrusted)
-	p := l.push(proposal{data: v, producer: v.Producer(), batch: true}, ref)
+	sent := sentBatchOf(v)
+	sent.count += uint32(len(repeats))
+	p := l.push(proposal{data: v, producer: v.Producer(), batch: true, sent: sent, repeats: repeats}, ref)
 	if v.Producer() != 0 {
 		l.note(&m.st, p, to)
 	}
@@ -252,20 +270,18 @@ func (m *Machine) repeat(h group.Host, ref group.Ref, v batch.View, s standing) 
 			return
 		}
 		for _, p := range a.batches {
-			if w := p.view(); w.Epoch() == v.Epoch() {
-				oldest = min(oldest, w.Sequence())
+			if p.sent.epoch == v.Epoch() {
+				oldest = min(oldest, p.sent.sequence)
 			}
 		}
 	}
 	if p := l.applied(&m.st, id); p != nil && p.epoch == v.Epoch() {
 		if b := p.find(v.Sequence(), v.Count()); b != nil {
 			h.Probe(probe.RetryRemembered)
-			if b.base < l.began {
+			if b.firstOffset() < l.began {
 				h.Probe(probe.RetryAfterFailover)
 			}
-			// The batch's flags are not remembered, so the topic's present setting stands in for them.
-			h.Reply(ref, &call.Appended{Base: b.base, AppendTime: b.time, Duplicate: true,
-				LogAppendTime: usesLogAppendTime(h, m.cfg.Topic)}, nil)
+			m.answerRetry(h, ref, v, b, s)
 			return
 		}
 		oldest = min(oldest, p.oldest())

@@ -23,6 +23,7 @@ func (m *Machine) Audit(a *audit.Report) {
 	m.auditReaders(a)
 	m.st.audit(a)
 	m.st.producers.audit(a)
+	m.auditIDs(a)
 	if l := m.lead; l != nil {
 		l.audit(a)
 		if l.transfers.audit(a); l.compactor != nil {
@@ -70,6 +71,19 @@ func (m *Machine) auditTimers(a *audit.Report) {
 	// A roll that is proposed clears the time, and its apply sets it again.
 	if canExpire && m.st.settings.version != 0 && len(l.live()) == 0 {
 		a.Require("a leader with messages applies retention within tendMax", l.tendAt <= a.Now().Add(tendMax))
+	}
+}
+
+func (m *Machine) auditIDs(a *audit.Report) {
+	t := &m.st.ids
+	a.Equal("message IDs", t.count, audit.Sum(t.spans, func(g idSpan) int { return g.len() }))
+	a.Equal("weight of receipts", t.receiptWeight, audit.Sum(t.receipts, func(r receipt) int { return r.weight() }))
+	a.AtMost("weight of receipts", t.receiptWeight, maxReceiptWeight)
+	if l := m.lead; l != nil && len(l.live()) == 0 {
+		a.Require("a leader with message IDs expires them within tendMax", t.count == 0 || l.tendAt <= a.Now().Add(tendMax))
+		if l.ids.isComplete {
+			a.Equal("indexed message IDs", len(l.ids.offsets), t.count)
+		}
 	}
 }
 
@@ -128,6 +142,6 @@ func (l *leader) audit(a *audit.Report) {
 	a.Equal("bytes of early batches", l.earlyBytes, audit.Sum(l.early, func(e early) int { return len(e.view) }))
 	a.AtMost("early batches", len(l.early), maxAllEarly)
 	a.AtMost("bytes of early batches", l.earlyBytes, maxEarlyBytes)
-	flags := audit.Count(l.broken, l.trimming, l.expiring, l.shortening)
+	flags := audit.Count(l.broken, l.trimming, l.expiring, l.shortening, l.ids.forgetting)
 	a.Pending("partition proposals", len(l.live())+len(l.early)+flags)
 }

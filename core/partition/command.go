@@ -58,6 +58,11 @@ const (
 	// Cluster version 7.
 	cmdMarkCompacted commandKind = 36 // start the retention of tombstones
 	cmdShorten       commandKind = 37 // make the producers up to through idle
+
+	// Cluster version 8; see ids.go.
+	cmdIDs       commandKind = 40 // announce the IDs of the next batch
+	cmdRepeats   commandKind = 41 // count a batch of nothing but repeats as sent
+	cmdForgetIDs commandKind = 42 // forget the IDs below offset, and the receipts from before the log time since
 )
 
 // command is every entry but a batch. at is its log time.
@@ -94,12 +99,18 @@ type command struct {
 
 	// inOpenSegment lets the object of a cmdTiered end in the open segment.
 	inOpenSegment bool
+
+	ids   publishedIDs
+	sent  sentBatch
+	start bool // as in call.Append
 }
 
 // commandFields lists the fields that were added to released kinds of commands.
 var commandFields = tagged.Within(func(m *command) *call.Transfer { return &m.transfer }, call.TransferFields(),
 	tagged.List(62, call.LetterStates, compat.V8, func(m *command) *[]model.Offset { return &m.unsent },
 		func(c *wire.Codec, offsets *[]model.Offset) { wire.Slice(c, offsets, wire.Uint[model.Offset]) }),
+	tagged.Value(72, "the setting id_window", compat.V8,
+		func(m *command) *time.Duration { return &m.settings.idWindow }, (*wire.Codec).Duration),
 	tagged.Value(1, "a compaction step that leaves its tombstones unmarked", compat.V7,
 		func(m *command) *bool { return &m.step.LeavesUnmarked }, (*wire.Codec).Bool),
 	tagged.Value(2, "keeping the fences of expired producers", compat.V7,
@@ -148,6 +159,16 @@ func (m *command) Code(c *wire.Codec) {
 		wire.Slice(c, &m.producers, wire.Uint[model.ProducerID])
 	case cmdShorten:
 		wire.Uint(c, &m.through)
+	case cmdIDs:
+		call.CodeIDs(c, &m.ids.fresh)
+		call.CodeRepeats(c, &m.ids.repeats)
+	case cmdRepeats:
+		codeSentBatch(c, &m.sent)
+		c.Bool(&m.start)
+		call.CodeRepeats(c, &m.ids.repeats)
+	case cmdForgetIDs:
+		wire.Uint(c, &m.offset)
+		wire.Int(c, &m.since)
 	case cmdExpire:
 	default:
 		c.Fail(fmt.Errorf("command kind %d is unknown to this build", m.kind))

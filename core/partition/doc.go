@@ -13,6 +13,7 @@
 //   - transfers to other partitions, for scheduled messages and redrive (transfer.go);
 //   - the index of the compacted messages, and reads of them (compact.go);
 //   - the index of the messages' timestamps (times.go);
+//   - the IDs of recent messages, by which it drops repeats (ids.go, ids_leader.go);
 //   - the gap that follows the loss of a quorum (recover.go).
 //
 // Duties. The leader dedupes, stamps offset and time, and proposes; apply
@@ -41,7 +42,7 @@
 //   - Memory: recent batches up to Limits.HotBytes (or one batch), and fewer when the
 //     shard has them forgotten (Forget); publishes and readers waiting up to
 //     Limits.Waiting each, batches that wait for their predecessor up to 16 MiB,
-//     producers up to MaxProducers, and the fences of expired ones (idle.go).
+//     message IDs up to MaxIDs, producers up to MaxProducers, and the fences of expired ones (idle.go).
 //
 // Units: offsets and sequences count messages, sizes are bytes, moments are
 // nanoseconds (model.Wall in the log, model.Mono for waiting).

@@ -32,12 +32,12 @@ const (
 type early struct {
 	ref   group.Ref
 	view  batch.View
-	start bool
+	req   *call.Append
 	until model.Mono
 }
 
 // keep holds a batch back, if there is room.
-func (l *leader) keep(now model.Mono, ref group.Ref, v batch.View, start bool) bool {
+func (l *leader) keep(now model.Mono, ref group.Ref, v batch.View, req *call.Append) bool {
 	if l.earlyBytes+len(v) > maxEarlyBytes || len(l.early) >= maxAllEarly {
 		return false
 	}
@@ -50,7 +50,7 @@ func (l *leader) keep(now model.Mono, ref group.Ref, v batch.View, start bool) b
 	if same >= maxEarly {
 		return false
 	}
-	l.early = append(l.early, early{ref, v, start, now.Add(earlyWait)})
+	l.early = append(l.early, early{ref, v, req, now.Add(earlyWait)})
 	l.earlyBytes += len(v)
 	return true
 }
@@ -68,7 +68,7 @@ func (l *leader) release(i int) early {
 func (l *leader) dueEarly(s *state, id model.ProducerID) (early, bool) {
 	for i := range l.early {
 		if e := &l.early[i]; e.view.Producer() == id {
-			if f := fitOf(l.standing(s, id), e.view, e.start); f != fitGap && f != fitUnknown {
+			if f := fitOf(l.standing(s, id), e.view, e.req.Start); f != fitGap && f != fitUnknown {
 				return l.release(i), true
 			}
 		}
@@ -84,7 +84,7 @@ func (m *Machine) follow(h group.Host, id model.ProducerID) {
 			return
 		}
 		h.Probe(probe.BatchFollows)
-		m.admitOne(h, e.ref, &call.Append{Batch: e.view, Start: e.start}, manner{})
+		m.admitOne(h, e.ref, e.req, manner{})
 	}
 }
 
@@ -93,7 +93,7 @@ func (m *Machine) expireEarly(h group.Host) {
 	for l := m.lead; len(l.early) > 0 && l.early[0].until <= h.Now(); {
 		e := l.release(0)
 		h.Probe(probe.BatchWaitedInVain)
-		m.admitOne(h, e.ref, &call.Append{Batch: e.view, Start: e.start}, manner{})
+		m.admitOne(h, e.ref, e.req, manner{})
 	}
 }
 

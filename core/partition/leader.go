@@ -38,6 +38,8 @@ type leader struct {
 
 	forgetting []model.ProducerID // those of a cmdForget that is under way, sorted
 
+	ids idIndex
+
 	queue   []*proposal // proposed and not applied, in order; live ones are queue[head:]
 	head    int
 	waiting int // refs in queue
@@ -86,10 +88,16 @@ type proposal struct {
 	fence    bool
 	refs     []group.Ref // the first one's is the publish itself, the others' are retries
 	kind     commandKind // of commands
+
+	sent    sentBatch // of a batch or a cmdRepeats
+	repeats []batch.Repeat
 }
 
 // nobody stands where a Ref was cancelled, or never was.
 const nobody = ^group.Ref(0)
+
+// isPublish reports whether the proposal stands for a batch that was sent, stored or not.
+func (p *proposal) isPublish() bool { return p.batch || p.kind == cmdRepeats }
 
 // view is the batch; only for batches.
 func (p *proposal) view() batch.View { return batch.View(p.data) }
@@ -111,6 +119,7 @@ func (l *leader) rebuild(s *state) {
 	l.expired = math.MinInt64
 	l.forgetting = nil
 	l.tier.proposed = false
+	l.ids = idIndex{}
 }
 
 func (l *leader) live() []*proposal { return l.queue[l.head:] }
@@ -166,7 +175,7 @@ func (l *leader) note(s *state, p *proposal, to standing) {
 	}
 	a.standing, a.last = to, l.clock.Aged
 	a.count++
-	if p.batch {
+	if p.isPublish() {
 		a.batches = append(a.batches, p)
 	}
 }
@@ -177,7 +186,7 @@ func (l *leader) unnote(s *state, p *proposal) {
 	if a == nil {
 		return
 	}
-	if p.batch && len(a.batches) > 0 {
+	if p.isPublish() && len(a.batches) > 0 {
 		a.batches = slices.Delete(a.batches, 0, 1)
 	}
 	a.count--
@@ -194,8 +203,7 @@ func (l *leader) unnote(s *state, p *proposal) {
 // find returns the batch under way that the given one repeats.
 func (a *ahead) find(v batch.View) *proposal {
 	for i := len(a.batches) - 1; i >= 0; i-- {
-		w := a.batches[i].view()
-		if w.Epoch() == v.Epoch() && w.Sequence() == v.Sequence() && w.Count() == v.Count() {
+		if a.batches[i].sent == sentBatchOf(v) {
 			return a.batches[i]
 		}
 	}
@@ -297,14 +305,22 @@ func (m *Machine) settle(h group.Host, data []byte, accepted bool) {
 		l.expiring = false
 		l.forgetting = nil
 	}
+	hasIDs := p.batch && p.view().StampFlags()&batch.StampHasIDs != 0
 	l.broken = l.broken || !accepted
 	m.answer(h, p, accepted)
-	p.data = nil
+	if accepted {
+		m.usage.RepeatedMessages += uint64(len(p.repeats))
+	}
+	p.data, p.repeats = nil, nil
 	l.spareProposal = append(l.spareProposal, p)
 	if l.broken && len(l.live()) == 0 {
 		l.rebuild(&m.st)
 	}
-	if !p.batch && !p.fence {
+	switch {
+	case p.kind == cmdRepeats || hasIDs: // there may be something new to forget
+		l.tendAt = min(l.tendAt, m.due(h))
+		m.wake(h, l.tendAt)
+	case !p.batch && !p.fence && p.kind != cmdIDs:
 		l.tendAt = min(l.tendAt, m.due(h))
 		m.wake(h, l.tendAt)
 		m.tierSettled(h, p.kind)
@@ -323,12 +339,15 @@ func (m *Machine) answer(h group.Host, p *proposal, accepted bool) {
 			h.Reply(ref, nil, unknownOutcome("the batch came out of order and got no offset"))
 		case p.kind == cmdDelete:
 			h.Reply(ref, &call.LogStart{Offset: m.st.readStart()}, nil)
+		case p.kind == cmdRepeats:
+			h.Reply(ref, &call.Appended{Base: m.st.next, AppendTime: m.st.clock.Time, Duplicate: i > 0,
+				Repeats: p.repeats}, nil)
 		case p.fence:
 			h.Reply(ref, &call.Empty{}, nil)
 		default:
 			v := p.view()
 			h.Reply(ref, &call.Appended{Base: v.Base(), AppendTime: v.AppendTime(), Duplicate: i > 0,
-				LogAppendTime: v.HasLogAppendTime()}, nil)
+				LogAppendTime: v.HasLogAppendTime(), Repeats: p.repeats}, nil)
 		}
 	}
 }

@@ -167,6 +167,6 @@ func (m *Machine) located(h group.Host, r *reader, o model.Offset, at model.Wall
 	}
 	m.finish(h, r, &call.Located{
 		Offset: o, HighWatermark: m.st.next, LogStart: m.st.readStart(), Bytes: m.Bytes(),
-		OldestTime: at, Warnings: m.warnings(h),
+		OldestTime: at, Warnings: m.warnings(h), RemembersIDs: m.st.ids.count > 0,
 	}, nil)
 }

@@ -29,6 +29,7 @@ type Limits struct {
 	MaxSegments   int           // entries of the segment list, beyond which adjacent ones are merged, 4,096
 	ScheduleBytes int           // scheduled messages that a leader keeps in memory, 16 MiB
 	MaxScheduled  int           // pending messages of a topic, model.MaxScheduled
+	MaxIDs        int           // message IDs remembered; at the limit, new ones are throttled, 2,000,000
 
 	CompactionKeys, CompactionRate int    // see compaction.Config
 	FreeLow                        uint64 // likewise
@@ -53,6 +54,7 @@ func (l Limits) withDefaults() Limits {
 	set(&l.Waiting, 4096)
 	set(&l.MaxSegments, 4096)
 	set(&l.MaxProducers, 10_000)
+	set(&l.MaxIDs, 2_000_000)
 	set(&l.SegmentBytes, 64<<20)
 	set(&l.SegmentAge, time.Hour)
 	set(&l.MaxBatchBytes, model.MaxLargeRequestBytes)
@@ -169,6 +171,7 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	}
 	m.st.clock.Move(c.at, c.untrusted)
 	oldStart := m.st.readStart()
+	accepted := true
 	switch c.kind {
 	case cmdFence:
 		m.st.fence(c.producer, c.epoch)
@@ -195,6 +198,12 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 		m.st.producers.forget(c.producers, c.keepsFences)
 	case cmdShorten:
 		m.st.producers.shorten(c.through)
+	case cmdIDs:
+		m.st.ids.announced = c.ids
+	case cmdRepeats:
+		accepted = m.st.acceptRepeats(c.sent, c.start, c.ids.repeats)
+	case cmdForgetIDs:
+		m.applyForgetIDs(h, &c)
 	case cmdTransfer:
 		m.applyTransfer(&c.transfer)
 	case cmdSent:
@@ -217,7 +226,10 @@ func (m *Machine) Apply(h group.Host, e group.Entry) {
 	m.st.trimCompacted()
 	countLostLetters(h, m, oldStart, c.waitingEnd)
 	m.st.times.Trim(m.st.readStart())
-	m.settle(h, e.Data, true)
+	m.settle(h, e.Data, accepted)
+	if c.kind == cmdIDs {
+		return // it changes nothing that the leader's other work depends on
+	}
 	m.wakeTransfers(h)
 	m.wakeCompactor(h)
 	m.wakeAnnouncer(h)
@@ -357,6 +369,9 @@ func (m *Machine) Tick(h group.Host) {
 	m.expireReaders(h)
 	if l := m.lead; l != nil {
 		m.expireEarly(h)
+		if l.ids.isLoading() {
+			m.loadIDs(h)
+		}
 		if l.tendAt <= h.Now() {
 			m.tend(h)
 		}

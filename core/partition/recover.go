@@ -75,7 +75,8 @@ func Recover(m *Machine, h group.Host, r Recovery) (model.Offset, error) {
 	return from, nil
 }
 
-// replaceLog makes a backup the whole log.
+// replaceLog makes a backup the whole log. It forgets the message IDs: the backup may lack their messages, and a
+// repeat must then be stored.
 func (m *Machine) replaceLog(h group.Host, b *tier.Backup) {
 	s := &m.st
 	kept := state{clock: s.clock, settings: s.settings, producers: s.producers, lostLetters: s.lostLetters}
@@ -102,6 +103,7 @@ func (m *Machine) replaceLogStart(h group.Host, b *tier.Backup) {
 	}
 	m.replaceLog(h, b)
 	s.next, s.lastAppend = own.next, own.lastAppend
+	s.ids = own.ids
 	s.deletedBelow = max(s.deletedBelow, own.deletedBelow)
 	s.segments = own.segments[first:]
 	for _, segment := range s.segments {
@@ -145,7 +147,7 @@ func MessagesEnd(m *Machine) model.Offset {
 }
 
 func (s *state) standingOf(p *producer) standing {
-	beforeGap := s.gapEnd > 0 && (len(p.ring) == 0 || p.at(len(p.ring)-1).base < s.gapEnd)
+	beforeGap := s.gapEnd > 0 && (len(p.ring) == 0 || p.at(len(p.ring)-1).firstOffset() < s.gapEnd)
 	return standing{known: true, epoch: p.epoch, next: p.next, beforeGap: beforeGap}
 }
 

@@ -33,6 +33,7 @@ func (m *Machine) configure(h group.Host) bool {
 		return true
 	}
 	want := settingsOf(t, c.Version())
+	want.idWindow = model.OwnerOf(c, t).Settings.IDWindow // a staging topic has its owner's
 	if l.settings.version != 0 && want.sameAs(l.settings) {
 		return true
 	}
@@ -77,6 +78,7 @@ func (m *Machine) tend(h group.Host) {
 	}
 	m.forgetSilent(h, model.ProducerExpiry)
 	proposeShorten(h, m)
+	m.proposeForgetIDs(h)
 	l.tendAt = m.due(h)
 }
 
@@ -192,6 +194,7 @@ func (m *Machine) due(h group.Host) model.Mono {
 	if p := m.st.producers.oldest; p != nil {
 		sooner(now.Aged-p.last, model.ProducerIdle+expireSlack)
 	}
+	m.noteIDsDue(h, sooner)
 	if wait < 0 {
 		return model.Never
 	}

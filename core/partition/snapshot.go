@@ -29,7 +29,7 @@ func (s *state) Code(c *wire.Codec) {
 	if s.lostLetters.Count > 0 || s.producers.fences.count > 0 {
 		version = compat.V7
 	}
-	if s.outbox.Letters.Used() {
+	if s.outbox.Letters.Used() || s.ids.isUsed() || s.settings.idWindow != 0 {
 		version = compat.V8
 	}
 	version = compat.PartitionSnapshot.Code(c, version)
@@ -71,6 +71,8 @@ func (s *state) Code(c *wire.Codec) {
 	}
 	if version >= compat.V8 {
 		s.outbox.Letters.Code(c)
+		c.Duration(&s.settings.idWindow)
+		s.ids.Code(c)
 	}
 }
 

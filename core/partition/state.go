@@ -26,7 +26,8 @@ type Segment struct {
 type settings struct {
 	version        uint64 // of the map they were taken from; 0: none came yet
 	retentionTime  time.Duration
-	retentionBytes uint64 // 0: unbounded
+	retentionBytes uint64        // 0: unbounded
+	idWindow       time.Duration // 0: model.DefaultIDWindow
 }
 
 // state is what every replica derives from the log alone.
@@ -38,6 +39,7 @@ type state struct {
 	segments   []Segment // never empty; the last is active
 	bytes      uint64    // of all segments
 	producers  producers
+	ids        idTable // see ids.go
 
 	deletedBelow model.Offset     // at most next; see readStart
 	compacted    compaction.Index // see compact.go
@@ -74,9 +76,10 @@ func (s *state) standing(id model.ProducerID) standing {
 }
 
 // acceptBatch gives a stamped batch its offsets, if its stamp and sequence
-// continue the log. Otherwise nothing changes.
+// continue the log. Otherwise only the announcement of its IDs is dropped.
 func (s *state) acceptBatch(v batch.View) bool {
-	if v.Base() != s.next || v.AppendTime() < s.clock.Time {
+	ids, isAnnounced := s.ids.takeAnnounced(v)
+	if !isAnnounced || v.Base() != s.next || v.AppendTime() < s.clock.Time {
 		return false
 	}
 	if id := v.Producer(); id != 0 {
@@ -86,8 +89,11 @@ func (s *state) acceptBatch(v batch.View) bool {
 	}
 	s.clock.Move(v.AppendTime(), v.StampFlags()&batch.StampUntrusted != 0)
 	if v.Producer() != 0 {
-		s.remember(v)
+		sent := sentBatchOf(v)
+		sent.count += uint32(len(ids.repeats))
+		s.remember(sent, v.Base(), ids.repeats)
 	}
+	s.rememberIDs(ids.fresh, v.Base())
 	a := s.active()
 	s.times.Append(v, a.Bytes == 0)
 	if a.Bytes == 0 {
@@ -101,12 +107,17 @@ func (s *state) acceptBatch(v batch.View) bool {
 	return true
 }
 
-func (s *state) remember(v batch.View) {
-	p := s.producers.touch(v.Producer(), s.clock.Aged)
-	if p.epoch != v.Epoch() || p.next != v.Sequence() {
-		p.begin(v.Epoch(), v.Sequence())
+// remember notes a producer's batch at the log's time. Its messages other than the repeats start at base.
+func (s *state) remember(sent sentBatch, base model.Offset, repeats []batch.Repeat) {
+	p := s.producers.touch(sent.producer, s.clock.Aged)
+	if p.epoch != sent.epoch || p.next != sent.sequence {
+		p.begin(sent.epoch, sent.sequence)
 	}
-	p.remember(remembered{v.Sequence(), v.Count(), v.Base(), v.AppendTime()})
+	if len(repeats) > 0 {
+		base |= hadRepeats
+		s.ids.keepReceipt(receipt{sent: sent, at: s.clock.Time, aged: s.clock.Aged, repeats: repeats})
+	}
+	p.remember(remembered{sent.sequence, sent.count, base, s.clock.Time})
 }
 
 // fence bars epochs older than the given one. A fence that is no news changes nothing.

@@ -11,6 +11,7 @@ type Usage struct {
 	PublishedMessages, PublishedBytes uint64 // committed while this replica led
 	ReadBytes                         uint64 // returned to readers
 	TransferredMessages               uint64 // released or redriven while this replica led
+	RepeatedMessages                  uint64 // dropped for their IDs while this replica led
 	LocalBytes                        uint64 // currently in local segments
 }
 

@@ -92,6 +92,11 @@ const (
 // Partitions.
 const (
 	RetryRemembered     Point = "retry answered from memory"
+	RetryWithRepeats    Point = "retry of a batch with repeated IDs"
+	RepeatsRemoved      Point = "batch stored without its repeated IDs"
+	BatchOfRepeats      Point = "batch has only repeated IDs"
+	IDsForgotten        Point = "message IDs forgotten"
+	IDsFull             Point = "message IDs at their limit"
 	RetryAfterFailover  Point = "retry answered by a leader that did not append it"
 	RetryJoins          Point = "retry joins the first attempt under way"
 	SequenceTooOld      Point = "retry older than what is remembered"
@@ -180,6 +185,7 @@ func Points() []Point {
 		NodeJoins, ClockNotTrusted, DiskLow, DiskRoom, DiskHangs, LeaderYields, OthersDisksLow,
 		BatchesRefused, StoreTrimmed,
 		RetryRemembered, RetryAfterFailover, RetryJoins, SequenceTooOld, SequenceGap, BatchWaits, BatchFollows,
+		RetryWithRepeats, RepeatsRemoved, BatchOfRepeats, IDsForgotten, IDsFull,
 		BatchWaitedInVain, EpochFenced, StaleMap, TimeHeld, TimeUntrusted, ReadStored, ReadParked,
 		ReadOvertaken, SegmentRolledBySize, SegmentRolledByAge, Trimmed,
 		TriedAgain, OutcomeUnknown, HintFollowed, ReadNear, NotForwarded, RefusedAfterUnknown, NoLeader, SplitAnew,

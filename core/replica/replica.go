@@ -508,18 +508,24 @@ func (r *Replica) stopLeading() {
 	r.machine.LeaderStop(r.host)
 }
 
-// Propose queues an entry; everything queued in one step is one raft message.
-func (r *Replica) Propose(data []byte) bool {
+// Propose queues all of the entries or none; everything queued in one step is one raft message.
+func (r *Replica) Propose(entries ...[]byte) bool {
+	size := 0
+	for _, data := range entries {
+		size += len(data)
+	}
 	// One entry is taken however large: refused for ever it could never succeed.
 	if !r.leading || r.handing || r.s.Now() < r.yieldUntil || r.parting && r.changing() {
 		return false
 	}
-	if r.uncommitted > 0 && r.uncommitted+len(data) > r.cfg.UncommittedBytes || r.cfg.Choice.Rare(choice.ProposalDenied) {
+	if r.uncommitted > 0 && r.uncommitted+size > r.cfg.UncommittedBytes || r.cfg.Choice.Rare(choice.ProposalDenied) {
 		r.cfg.Probe.Hit(probe.TooMuchUncommitted)
 		return false
 	}
-	r.uncommitted += len(data)
-	r.proposals = append(r.proposals, &pb.Entry{Data: data})
+	r.uncommitted += size
+	for _, data := range entries {
+		r.proposals = append(r.proposals, &pb.Entry{Data: data})
+	}
 	r.s.Touched(r.cfg.Group.ID)
 	return true
 }

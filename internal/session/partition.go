@@ -18,6 +18,7 @@ type outgoing struct {
 	newest     uint64     // the highest number of its messages
 	due        model.Mono // end of lingering
 	mapVersion uint32     // 0: the partition is named
+	ids        idUse
 
 	sent      bool
 	sequence  model.Sequence
@@ -30,13 +31,31 @@ type outgoing struct {
 	lastErr   *model.Error
 }
 
+// idUse says what is to become of the IDs in a batch. A request can ask for only one of the two.
+type idUse uint8
+
+const (
+	deduplicatedIDs idUse = 1 << iota
+	copiedIDs
+)
+
+func idUseOf(m *batch.Message) idUse {
+	switch {
+	case m.ID() == "":
+		return 0
+	case m.IsCopy:
+		return copiedIDs
+	}
+	return deduplicatedIDs
+}
+
 func (b *outgoing) maybe() bool { return b.open || b.id != 0 }
 
 // pin keeps messages with a key in the partition they were once sent to, though the batch
 // starts anew: by a newer partition count, later ones of the key may have gone elsewhere.
 func (b *outgoing) pin(to model.Partition) {
 	for i := range b.messages {
-		if m := &b.messages[i]; len(m.msg.Key) > 0 && !m.named {
+		if m := &b.messages[i]; len(m.msg.PlacementKey()) > 0 && !m.named {
 			m.named, m.pinned, m.to = true, true, to
 		}
 	}
@@ -213,7 +232,7 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 		ID: b.id, Deadline: min(p.cfg.TryTimeout+p.uploadTime(), left),
 		Call: &call.PublishBatch{
 			Topic: p.cfg.Topic, TopicID: p.topicID, Partition: q.number, Batch: batch.Encode(messages, o), Start: b.start,
-			KeyHash: p.keyHash,
+			KeyHash: p.keyHash, Deduplicate: b.ids == deduplicatedIDs,
 		},
 		Route: Route{Topic: p.cfg.Topic, Partition: q.number, HasPartition: true},
 	}
@@ -231,7 +250,8 @@ func (p *Producer) published(q *partition, b *outgoing, r *call.PublishBatchResu
 	}
 	p.outcomes = slices.Grow(p.outcomes, len(b.messages))
 	for i, m := range b.messages {
-		p.outcome(m, Outcome{Partition: q.number, Offset: r.Base + model.Offset(i), Duplicate: r.Duplicate})
+		offset, isRepeat := batch.Locate(i, r.Base, r.Repeats)
+		p.outcome(m, Outcome{Partition: q.number, Offset: offset, Duplicate: r.Duplicate || isRepeat})
 	}
 	if len(p.spare) < p.cfg.MaxRequests {
 		clear(b.messages)

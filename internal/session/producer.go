@@ -83,7 +83,7 @@ type Outcome struct {
 	Token     uint64
 	Partition model.Partition
 	Offset    model.Offset
-	Duplicate bool // an earlier attempt had been appended
+	Duplicate bool // an earlier attempt, or an earlier message with its ID, had been appended
 	Err       *model.Error
 	// Maybe says, with Err, that the message may have been appended all the same.
 	Maybe bool
@@ -115,6 +115,7 @@ type Producer struct {
 	mapVersion uint32
 	keyHash    model.KeyHash
 	maxMessage int
+	acceptsIDs bool
 	stale      bool // the partition count must be read anew
 	dark       bool // a partition had no leader
 	// recreated is the topic that now has the name, while requests for the old one are in flight.
@@ -207,6 +208,20 @@ func (p *Producer) AddTo(now model.Mono, to model.Partition, m batch.Message, to
 	return p.add(now, pending{msg: m, token: token, named: true, to: to})
 }
 
+// Check returns the error with which Add would refuse a message, as far as the topic is known.
+func (p *Producer) Check(field string, m *batch.Message) *model.Error {
+	if p.known && !p.acceptsIDs && m.IsDeduplicated() {
+		return IDsUnsupported()
+	}
+	return m.Check(field, p.maxMessage)
+}
+
+// IDsUnsupported is a client's own refusal of a message ID. A node of release 0.7.0 would ignore it.
+func IDsUnsupported() *model.Error {
+	return model.Errorf(model.FailedPrecondition, "a message ID needs cluster version %d; "+
+		"upgrade all nodes to release 0.8.0 or later, then run: tapedeck cluster upgrade", call.MessageIDs.Since)
+}
+
 func noPartition(to model.Partition, count uint32) *model.Error {
 	return model.Invalid("partition",
 		"%d does not exist; the topic has a partition count of %d, numbered from 0", to, count)
@@ -216,7 +231,7 @@ func (p *Producer) add(now model.Mono, m pending) *model.Error {
 	if p.fatal != nil {
 		return p.fatal
 	}
-	if err := m.msg.Check("message", p.maxMessage); err != nil {
+	if err := p.Check("message", &m.msg); err != nil {
 		p.refreshAfter(now, rejectionRefresh)
 		return err
 	}
@@ -256,10 +271,11 @@ func (p *Producer) Sooner() bool {
 // assign puts a message into the filling batch of its partition.
 func (p *Producer) assign(m pending) {
 	mapVersion := uint32(0)
+	key, ids := m.msg.PlacementKey(), idUseOf(&m.msg)
 	switch {
 	case m.named:
-	case len(m.msg.Key) > 0:
-		m.to, mapVersion = batch.PartitionFor(m.msg.Key, p.partitions, p.keyHash), p.mapVersion
+	case len(key) > 0:
+		m.to, mapVersion = batch.PartitionFor(key, p.partitions, p.keyHash), p.mapVersion
 	default:
 		m.to = p.sticky
 	}
@@ -268,11 +284,14 @@ func (p *Producer) assign(m pending) {
 	if b := part.filling; b != nil && (b.bytes+takes > p.cfg.MaxBatchBytes ||
 		len(b.messages) >= p.cfg.MaxBatchMessages) {
 		part.seal()
-		if !m.named && len(m.msg.Key) == 0 {
+		if !m.named && len(key) == 0 {
 			p.rotate()
 			m.to = p.sticky
 			part = p.partition(m.to)
 		}
+	}
+	if b := part.filling; b != nil && b.ids|ids == deduplicatedIDs|copiedIDs {
+		part.seal()
 	}
 	if part.filling == nil {
 		p.sooner = true
@@ -284,6 +303,7 @@ func (p *Producer) assign(m pending) {
 	b := part.filling
 	b.messages = append(b.messages, m)
 	b.bytes += takes
+	b.ids |= ids
 	b.newest = max(b.newest, m.number)
 	b.mapVersion = max(b.mapVersion, mapVersion)
 	if b.bytes >= p.cfg.MaxBatchBytes || len(b.messages) >= p.cfg.MaxBatchMessages {
@@ -518,6 +538,7 @@ func (p *Producer) described(now model.Mono, result call.ClientResult, err *mode
 // useTopic applies the topic's settings and partition count.
 func (p *Producer) useTopic(r *call.GetTopicResult) {
 	p.topicID, p.keyHash = r.Topic.ID, r.Topic.KeyHash
+	p.acceptsIDs = r.AcceptsIDs
 	if n := r.Topic.Settings.MaxMessageBytes; n > 0 {
 		p.maxMessage = int(n)
 	}
@@ -560,7 +581,7 @@ func (p *Producer) split() {
 			p.outcome(m, Outcome{Partition: m.to, Err: noPartition(m.to, p.partitions)})
 			continue
 		}
-		if err := m.msg.Check("message", p.maxMessage); err != nil {
+		if err := p.Check("message", &m.msg); err != nil {
 			p.outcome(m, Outcome{Err: err})
 			continue
 		}

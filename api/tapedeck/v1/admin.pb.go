@@ -213,7 +213,9 @@ type CreateTopicRequest struct {
 	MaxMessageBytes uint32 `protobuf:"varint,7,opt,name=max_message_bytes,json=maxMessageBytes,proto3" json:"max_message_bytes,omitempty"`
 	Owner           string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Default: the delete policy.
-	Cleanup       *Cleanup `protobuf:"bytes,9,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	Cleanup *Cleanup `protobuf:"bytes,9,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	// How long the topic drops the repeats of a message ID, from 1 s to 24 h (default 10 min).
+	IdWindow      *durationpb.Duration `protobuf:"bytes,10,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +309,13 @@ func (x *CreateTopicRequest) GetOwner() string {
 func (x *CreateTopicRequest) GetCleanup() *Cleanup {
 	if x != nil {
 		return x.Cleanup
+	}
+	return nil
+}
+
+func (x *CreateTopicRequest) GetIdWindow() *durationpb.Duration {
+	if x != nil {
+		return x.IdWindow
 	}
 	return nil
 }
@@ -534,8 +543,11 @@ type GetTopicResponse struct {
 	UnusedKafkaConfig map[string]string `protobuf:"bytes,20,rep,name=unused_kafka_config,json=unusedKafkaConfig,proto3" json:"unused_kafka_config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A Kafka client has set message.timestamp.type=LogAppendTime. Kafka consumers and lookups by event
 	// time then use the append time of new messages. The messages keep their event_time.
-	LogAppendTime bool    `protobuf:"varint,21,opt,name=log_append_time,json=logAppendTime,proto3" json:"log_append_time,omitempty"`
-	KeyHash       KeyHash `protobuf:"varint,22,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	LogAppendTime bool                 `protobuf:"varint,21,opt,name=log_append_time,json=logAppendTime,proto3" json:"log_append_time,omitempty"`
+	KeyHash       KeyHash              `protobuf:"varint,22,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	IdWindow      *durationpb.Duration `protobuf:"bytes,23,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
+	// True from cluster version 8 on. Nodes of release 0.7.0 would ignore the ID of a message.
+	AcceptsIds    bool `protobuf:"varint,24,opt,name=accepts_ids,json=acceptsIds,proto3" json:"accepts_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -722,6 +734,20 @@ func (x *GetTopicResponse) GetKeyHash() KeyHash {
 		return x.KeyHash
 	}
 	return KeyHash_KEY_HASH_UNSPECIFIED
+}
+
+func (x *GetTopicResponse) GetIdWindow() *durationpb.Duration {
+	if x != nil {
+		return x.IdWindow
+	}
+	return nil
+}
+
+func (x *GetTopicResponse) GetAcceptsIds() bool {
+	if x != nil {
+		return x.AcceptsIds
+	}
+	return false
 }
 
 // PartitionInfo is one partition as its leader describes it.
@@ -1413,8 +1439,9 @@ type Topic struct {
 	// Set if a subscription makes the topic keep messages for longer than retention_time.
 	ExtendedRetentionTime *durationpb.Duration `protobuf:"bytes,12,opt,name=extended_retention_time,json=extendedRetentionTime,proto3" json:"extended_retention_time,omitempty"`
 	// Absent if the topic has never had a compaction setting.
-	Cleanup       *Cleanup `protobuf:"bytes,13,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	KeyHash       KeyHash  `protobuf:"varint,14,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	Cleanup       *Cleanup             `protobuf:"bytes,13,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	KeyHash       KeyHash              `protobuf:"varint,14,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	IdWindow      *durationpb.Duration `protobuf:"bytes,15,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,11 +1574,19 @@ func (x *Topic) GetKeyHash() KeyHash {
 	return KeyHash_KEY_HASH_UNSPECIFIED
 }
 
+func (x *Topic) GetIdWindow() *durationpb.Duration {
+	if x != nil {
+		return x.IdWindow
+	}
+	return nil
+}
+
 type UpdateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Can only increase. That moves keys to other partitions, so it fails with FAILED_PRECONDITION while an
-	// ordered or key-ordered subscription has a backlog, or if the topic is compacted and has messages.
+	// ordered or key-ordered subscription has a backlog, if the topic is compacted and has messages, or while it
+	// remembers message IDs.
 	Partitions         *uint32              `protobuf:"varint,2,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`
 	RetentionTime      *durationpb.Duration `protobuf:"bytes,3,opt,name=retention_time,json=retentionTime,proto3" json:"retention_time,omitempty"`
 	RetentionBytes     *uint64              `protobuf:"varint,4,opt,name=retention_bytes,json=retentionBytes,proto3,oneof" json:"retention_bytes,omitempty"`
@@ -1563,7 +1598,9 @@ type UpdateTopicRequest struct {
 	// messages exceed a retention limit that this request does not set.
 	Cleanup *Cleanup `protobuf:"bytes,8,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	// Makes a change of partitions, retention or cleanup although it would reorder or delete messages.
-	Force         bool `protobuf:"varint,9,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,9,opt,name=force,proto3" json:"force,omitempty"`
+	// Also applies to the IDs that the topic still remembers.
+	IdWindow      *durationpb.Duration `protobuf:"bytes,10,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1659,6 +1696,13 @@ func (x *UpdateTopicRequest) GetForce() bool {
 		return x.Force
 	}
 	return false
+}
+
+func (x *UpdateTopicRequest) GetIdWindow() *durationpb.Duration {
+	if x != nil {
+		return x.IdWindow
+	}
+	return nil
 }
 
 type UpdateTopicResponse struct {
@@ -5525,7 +5569,7 @@ var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/alarm.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x16tapedeck/v1/push.proto\x1a\x19tapedeck/v1/redrive.proto\x1a\x17tapedeck/v1/types.proto\"\x8e\x03\n" +
+	"\x17tapedeck/v1/admin.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/alarm.proto\x1a\x1atapedeck/v1/delivery.proto\x1a\x16tapedeck/v1/push.proto\x1a\x19tapedeck/v1/redrive.proto\x1a\x17tapedeck/v1/types.proto\"\xc6\x03\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -5537,7 +5581,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x14local_retention_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x12localRetentionTime\x12*\n" +
 	"\x11max_message_bytes\x18\a \x01(\rR\x0fmaxMessageBytes\x12\x14\n" +
 	"\x05owner\x18\b \x01(\tR\x05owner\x12.\n" +
-	"\acleanup\x18\t \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\"\x9b\x02\n" +
+	"\acleanup\x18\t \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x126\n" +
+	"\tid_window\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\bidWindow\"\x9b\x02\n" +
 	"\aCleanup\x122\n" +
 	"\x06policy\x18\x01 \x01(\x0e2\x1a.tapedeck.v1.CleanupPolicyR\x06policy\x12J\n" +
 	"\x13tombstone_retention\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x12G\n" +
@@ -5551,7 +5597,8 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
 	"\n" +
-	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xeb\t\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xc4\n" +
+	"\n" +
 	"\x10GetTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1a\n" +
@@ -5581,7 +5628,10 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\tscheduled\x18\x13 \x01(\v2\x1a.tapedeck.v1.PartitionInfoR\tscheduled\x12d\n" +
 	"\x13unused_kafka_config\x18\x14 \x03(\v24.tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntryR\x11unusedKafkaConfig\x12&\n" +
 	"\x0flog_append_time\x18\x15 \x01(\bR\rlogAppendTime\x12/\n" +
-	"\bkey_hash\x18\x16 \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x1a9\n" +
+	"\bkey_hash\x18\x16 \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x126\n" +
+	"\tid_window\x18\x17 \x01(\v2\x19.google.protobuf.DurationR\bidWindow\x12\x1f\n" +
+	"\vaccepts_ids\x18\x18 \x01(\bR\n" +
+	"acceptsIds\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
@@ -5653,7 +5703,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x12ListTopicsResponse\x12*\n" +
 	"\x06topics\x18\x01 \x03(\v2\x12.tapedeck.v1.TopicR\x06topics\x12+\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
-	"\x10_next_page_token\"\xd0\x05\n" +
+	"\x10_next_page_token\"\x88\x06\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1e\n" +
@@ -5672,10 +5722,11 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x06labels\x18\v \x03(\v2\x1e.tapedeck.v1.Topic.LabelsEntryR\x06labels\x12Q\n" +
 	"\x17extended_retention_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\x15extendedRetentionTime\x12.\n" +
 	"\acleanup\x18\r \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x12/\n" +
-	"\bkey_hash\x18\x0e \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x1a9\n" +
+	"\bkey_hash\x18\x0e \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x126\n" +
+	"\tid_window\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\bidWindow\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x04\n" +
 	"\x12UpdateTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12#\n" +
 	"\n" +
@@ -5687,7 +5738,9 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x11max_message_bytes\x18\x06 \x01(\rH\x02R\x0fmaxMessageBytes\x88\x01\x01\x12\x1f\n" +
 	"\breplicas\x18\a \x01(\rH\x03R\breplicas\x88\x01\x01\x12.\n" +
 	"\acleanup\x18\b \x01(\v2\x14.tapedeck.v1.CleanupR\acleanup\x12\x14\n" +
-	"\x05force\x18\t \x01(\bR\x05forceB\r\n" +
+	"\x05force\x18\t \x01(\bR\x05force\x126\n" +
+	"\tid_window\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\bidWindowB\r\n" +
 	"\v_partitionsB\x12\n" +
 	"\x10_retention_bytesB\x14\n" +
 	"\x12_max_message_bytesB\v\n" +
@@ -6222,176 +6275,180 @@ var file_tapedeck_v1_admin_proto_depIdxs = []int32{
 	64,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
 	64,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	0,   // 3: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
-	64,  // 4: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
-	64,  // 5: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
-	64,  // 6: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
-	65,  // 7: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	65,  // 8: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
-	64,  // 9: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	64,  // 10: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	65,  // 11: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
-	8,   // 12: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
-	13,  // 13: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
-	11,  // 14: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	59,  // 15: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	64,  // 16: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 17: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
-	8,   // 18: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	60,  // 19: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	66,  // 20: tapedeck.v1.GetTopicResponse.key_hash:type_name -> tapedeck.v1.KeyHash
-	67,  // 21: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
-	12,  // 22: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
-	10,  // 23: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
-	9,   // 24: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
-	64,  // 25: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	64,  // 26: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
-	16,  // 27: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	64,  // 28: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	64,  // 29: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	65,  // 30: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	61,  // 31: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	64,  // 32: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
-	4,   // 33: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	66,  // 34: tapedeck.v1.Topic.key_hash:type_name -> tapedeck.v1.KeyHash
-	64,  // 35: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	64,  // 36: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
-	4,   // 37: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	68,  // 38: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	68,  // 39: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	65,  // 40: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	65,  // 41: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 42: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	64,  // 43: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 44: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 45: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 46: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	69,  // 48: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 49: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 50: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	68,  // 51: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	68,  // 52: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	65,  // 53: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	65,  // 54: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 55: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	64,  // 56: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 57: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 58: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 59: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 60: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 61: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
-	26,  // 62: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
-	27,  // 63: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	64,  // 64: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	64,  // 65: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	62,  // 66: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	64,  // 67: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	70,  // 68: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	71,  // 69: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	64,  // 70: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
-	72,  // 71: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	73,  // 72: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
-	74,  // 73: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
-	64,  // 74: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
-	75,  // 75: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	76,  // 76: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
-	25,  // 77: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
-	77,  // 78: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
-	65,  // 79: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	64,  // 80: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	72,  // 81: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 82: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	64,  // 83: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	67,  // 84: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	64,  // 85: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
-	9,   // 86: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
-	72,  // 87: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 88: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
-	30,  // 89: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	68,  // 90: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	68,  // 91: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	65,  // 92: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	65,  // 93: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 94: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	64,  // 95: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 96: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 97: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 98: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 99: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 100: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	63,  // 101: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	64,  // 102: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	70,  // 103: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	64,  // 104: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 105: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	64,  // 106: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 107: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 108: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 109: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	69,  // 111: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 112: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 113: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	39,  // 114: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	39,  // 115: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	65,  // 116: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	78,  // 117: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	79,  // 118: tapedeck.v1.GetClusterRequest.alarm_scope:type_name -> tapedeck.v1.AlarmScope
-	46,  // 119: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 120: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 121: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	80,  // 122: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 123: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	75,  // 124: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 125: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	81,  // 126: tapedeck.v1.GetClusterResponse.alarm_report:type_name -> tapedeck.v1.AlarmReport
-	2,   // 127: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 128: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	82,  // 129: tapedeck.v1.GroupInfo.health:type_name -> tapedeck.v1.GroupHealth
-	3,   // 130: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 131: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 132: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 133: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 134: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 135: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 136: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 137: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 138: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 139: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 140: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 141: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 142: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 143: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 144: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 145: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 146: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 147: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 148: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 149: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 150: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 151: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 152: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 153: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 154: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 155: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 156: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 157: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 158: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 159: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 160: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 161: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 162: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 163: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 164: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 165: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 166: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 167: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	149, // [149:168] is the sub-list for method output_type
-	130, // [130:149] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	64,  // 3: tapedeck.v1.CreateTopicRequest.id_window:type_name -> google.protobuf.Duration
+	0,   // 4: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
+	64,  // 5: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	64,  // 6: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	64,  // 7: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	65,  // 8: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	65,  // 9: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
+	64,  // 10: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	64,  // 11: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	65,  // 12: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	8,   // 13: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
+	13,  // 14: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
+	11,  // 15: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
+	59,  // 16: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	64,  // 17: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 18: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
+	8,   // 19: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
+	60,  // 20: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	66,  // 21: tapedeck.v1.GetTopicResponse.key_hash:type_name -> tapedeck.v1.KeyHash
+	64,  // 22: tapedeck.v1.GetTopicResponse.id_window:type_name -> google.protobuf.Duration
+	67,  // 23: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	12,  // 24: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
+	10,  // 25: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
+	9,   // 26: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
+	64,  // 27: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	64,  // 28: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	16,  // 29: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
+	64,  // 30: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	64,  // 31: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	65,  // 32: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 33: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	64,  // 34: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	4,   // 35: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
+	66,  // 36: tapedeck.v1.Topic.key_hash:type_name -> tapedeck.v1.KeyHash
+	64,  // 37: tapedeck.v1.Topic.id_window:type_name -> google.protobuf.Duration
+	64,  // 38: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	64,  // 39: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	4,   // 40: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
+	64,  // 41: tapedeck.v1.UpdateTopicRequest.id_window:type_name -> google.protobuf.Duration
+	68,  // 42: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	68,  // 43: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	65,  // 44: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	65,  // 45: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 46: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
+	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 48: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 49: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 50: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 51: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	69,  // 52: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 53: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 54: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	68,  // 55: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	68,  // 56: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	65,  // 57: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	65,  // 58: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 59: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
+	64,  // 60: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 61: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 62: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 63: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 64: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 65: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	26,  // 66: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
+	27,  // 67: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
+	64,  // 68: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	64,  // 69: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	62,  // 70: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	64,  // 71: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	70,  // 72: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	71,  // 73: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	64,  // 74: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
+	72,  // 75: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	73,  // 76: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
+	74,  // 77: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
+	64,  // 78: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
+	75,  // 79: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	76,  // 80: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
+	25,  // 81: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
+	77,  // 82: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
+	65,  // 83: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	64,  // 84: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	72,  // 85: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	64,  // 86: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	64,  // 87: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	67,  // 88: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	64,  // 89: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	9,   // 90: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
+	72,  // 91: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	64,  // 92: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
+	30,  // 93: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	68,  // 94: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	68,  // 95: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	65,  // 96: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	65,  // 97: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 98: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	64,  // 99: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 100: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 101: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 102: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 103: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	65,  // 104: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 105: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	64,  // 106: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	70,  // 107: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	64,  // 108: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 109: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	64,  // 111: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	64,  // 112: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	64,  // 113: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	64,  // 114: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	69,  // 115: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	64,  // 116: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	64,  // 117: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	39,  // 118: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	39,  // 119: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	65,  // 120: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	78,  // 121: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	79,  // 122: tapedeck.v1.GetClusterRequest.alarm_scope:type_name -> tapedeck.v1.AlarmScope
+	46,  // 123: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	47,  // 124: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	45,  // 125: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	80,  // 126: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	65,  // 127: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	75,  // 128: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	44,  // 129: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	81,  // 130: tapedeck.v1.GetClusterResponse.alarm_report:type_name -> tapedeck.v1.AlarmReport
+	2,   // 131: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	48,  // 132: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	82,  // 133: tapedeck.v1.GroupInfo.health:type_name -> tapedeck.v1.GroupHealth
+	3,   // 134: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 135: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 136: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 137: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 138: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 139: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 140: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	28,  // 141: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	31,  // 142: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	33,  // 143: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	35,  // 144: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	37,  // 145: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	40,  // 146: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	42,  // 147: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	49,  // 148: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	51,  // 149: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	53,  // 150: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	55,  // 151: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	57,  // 152: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 153: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 154: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 155: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 156: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 157: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 158: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 159: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	29,  // 160: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	32,  // 161: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	34,  // 162: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	36,  // 163: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	38,  // 164: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	41,  // 165: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	43,  // 166: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	50,  // 167: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	52,  // 168: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	54,  // 169: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	56,  // 170: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	58,  // 171: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	153, // [153:172] is the sub-list for method output_type
+	134, // [134:153] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }

@@ -42,7 +42,11 @@ type Message struct {
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// Deletes the key from a compacted topic. It must have no payload, and is stored
 	// as the attribute tapedeck.kafka=tombstone.
-	Tombstone     *bool `protobuf:"varint,5,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	Tombstone *bool `protobuf:"varint,5,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	// Optional. A message whose ID its partition has stored within the topic's id_window is not stored
+	// again. Without a key, the ID selects the partition. It is stored as the attribute tapedeck.id. A copy
+	// that sets that attribute instead shows consumers the ID, and is always stored.
+	Id            *string `protobuf:"bytes,6,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -110,6 +114,13 @@ func (x *Message) GetTombstone() bool {
 		return *x.Tombstone
 	}
 	return false
+}
+
+func (x *Message) GetId() string {
+	if x != nil && x.Id != nil {
+		return *x.Id
+	}
+	return ""
 }
 
 // Producer identifies an idempotent publish, so that retries are deduplicated.
@@ -334,7 +345,7 @@ type PublishResult struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Partition uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
 	Offset    uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	// True if an earlier attempt already stored the message.
+	// True if an earlier attempt, or an earlier message with this ID, is stored at this offset.
 	Duplicate bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// Unset on success. If set, ignore the other fields.
 	Error         *status.Status `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
@@ -414,7 +425,9 @@ type PublishBatchRequest struct {
 	TopicId uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	// The hash that has placed the keys of a batch with a map version (default: XXH64). It must be the
 	// topic's, unless that has one partition.
-	KeyHash       KeyHash `protobuf:"varint,7,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	KeyHash KeyHash `protobuf:"varint,7,opt,name=key_hash,json=keyHash,proto3,enum=tapedeck.v1.KeyHash" json:"key_hash,omitempty"`
+	// Treats the attribute tapedeck.id as Message.id. Set it only if GetTopic reports accepts_ids.
+	Deduplicate   bool `protobuf:"varint,8,opt,name=deduplicate,proto3" json:"deduplicate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,12 +511,21 @@ func (x *PublishBatchRequest) GetKeyHash() KeyHash {
 	return KeyHash_KEY_HASH_UNSPECIFIED
 }
 
+func (x *PublishBatchRequest) GetDeduplicate() bool {
+	if x != nil {
+		return x.Deduplicate
+	}
+	return false
+}
+
 type PublishBatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Offset of the first message.
-	Base          uint64                 `protobuf:"varint,1,opt,name=base,proto3" json:"base,omitempty"`
-	AppendTime    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
-	Duplicate     bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// Offset of the first message that is not a repeat. The others follow it without a gap.
+	Base       uint64                 `protobuf:"varint,1,opt,name=base,proto3" json:"base,omitempty"`
+	AppendTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
+	Duplicate  bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// The messages that were not stored because of their IDs, in order.
+	Repeats       []*RepeatedMessage `protobuf:"bytes,4,rep,name=repeats,proto3" json:"repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -559,6 +581,68 @@ func (x *PublishBatchResponse) GetDuplicate() bool {
 	return false
 }
 
+func (x *PublishBatchResponse) GetRepeats() []*RepeatedMessage {
+	if x != nil {
+		return x.Repeats
+	}
+	return nil
+}
+
+// A message of a batch whose ID an earlier message has.
+type RepeatedMessage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its position in the batch, from 0.
+	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The offset of the earlier message.
+	Offset        uint64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepeatedMessage) Reset() {
+	*x = RepeatedMessage{}
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepeatedMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepeatedMessage) ProtoMessage() {}
+
+func (x *RepeatedMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepeatedMessage.ProtoReflect.Descriptor instead.
+func (*RepeatedMessage) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RepeatedMessage) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *RepeatedMessage) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 type FetchRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -584,7 +668,7 @@ type FetchRequest struct {
 
 func (x *FetchRequest) Reset() {
 	*x = FetchRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +680,7 @@ func (x *FetchRequest) String() string {
 func (*FetchRequest) ProtoMessage() {}
 
 func (x *FetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[7]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +693,7 @@ func (x *FetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequest.ProtoReflect.Descriptor instead.
 func (*FetchRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{7}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FetchRequest) GetTopic() string {
@@ -698,7 +782,7 @@ type FetchResponse struct {
 
 func (x *FetchResponse) Reset() {
 	*x = FetchResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +794,7 @@ func (x *FetchResponse) String() string {
 func (*FetchResponse) ProtoMessage() {}
 
 func (x *FetchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[8]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +807,7 @@ func (x *FetchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchResponse.ProtoReflect.Descriptor instead.
 func (*FetchResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{8}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FetchResponse) GetMessages() []*FetchedMessage {
@@ -772,14 +856,16 @@ type FetchedMessage struct {
 	EventTime  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	AppendTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=append_time,json=appendTime,proto3" json:"append_time,omitempty"`
 	// True if the message deletes its key, and otherwise absent; see Message.tombstone.
-	Tombstone     *bool `protobuf:"varint,8,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	Tombstone *bool `protobuf:"varint,8,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	// Absent unless the publisher has set Message.id.
+	Id            *string `protobuf:"bytes,9,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchedMessage) Reset() {
 	*x = FetchedMessage{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +877,7 @@ func (x *FetchedMessage) String() string {
 func (*FetchedMessage) ProtoMessage() {}
 
 func (x *FetchedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[9]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +890,7 @@ func (x *FetchedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchedMessage.ProtoReflect.Descriptor instead.
 func (*FetchedMessage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{9}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FetchedMessage) GetPartition() uint32 {
@@ -863,6 +949,13 @@ func (x *FetchedMessage) GetTombstone() bool {
 	return false
 }
 
+func (x *FetchedMessage) GetId() string {
+	if x != nil && x.Id != nil {
+		return *x.Id
+	}
+	return ""
+}
+
 // BatchRange holds the batches that contain offsets [from, to) of one partition. The
 // batches may include messages outside that range, which the client must skip.
 type BatchRange struct {
@@ -882,7 +975,7 @@ type BatchRange struct {
 
 func (x *BatchRange) Reset() {
 	*x = BatchRange{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +987,7 @@ func (x *BatchRange) String() string {
 func (*BatchRange) ProtoMessage() {}
 
 func (x *BatchRange) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[10]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1000,7 @@ func (x *BatchRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRange.ProtoReflect.Descriptor instead.
 func (*BatchRange) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{10}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchRange) GetPartition() uint32 {
@@ -993,7 +1086,7 @@ type PullRequest struct {
 
 func (x *PullRequest) Reset() {
 	*x = PullRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1098,7 @@ func (x *PullRequest) String() string {
 func (*PullRequest) ProtoMessage() {}
 
 func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[11]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1111,7 @@ func (x *PullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
 func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{11}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PullRequest) GetSubscription() string {
@@ -1128,7 +1221,7 @@ type FlowControl struct {
 
 func (x *FlowControl) Reset() {
 	*x = FlowControl{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1233,7 @@ func (x *FlowControl) String() string {
 func (*FlowControl) ProtoMessage() {}
 
 func (x *FlowControl) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[12]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1246,7 @@ func (x *FlowControl) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowControl.ProtoReflect.Descriptor instead.
 func (*FlowControl) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{12}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FlowControl) GetBuffer() uint32 {
@@ -1199,7 +1292,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1304,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[13]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1317,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{13}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PullResponse) GetMember() string {
@@ -1317,7 +1410,7 @@ type Continuation struct {
 
 func (x *Continuation) Reset() {
 	*x = Continuation{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1422,7 @@ func (x *Continuation) String() string {
 func (*Continuation) ProtoMessage() {}
 
 func (x *Continuation) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[14]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1435,7 @@ func (x *Continuation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Continuation.ProtoReflect.Descriptor instead.
 func (*Continuation) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{14}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Continuation) GetPartition() uint32 {
@@ -1388,14 +1481,16 @@ type PulledMessage struct {
 	// The delivery attempt, starting at 1.
 	Attempt uint32 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// True if the message deletes its key, and otherwise absent; see Message.tombstone.
-	Tombstone     *bool `protobuf:"varint,10,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	Tombstone *bool `protobuf:"varint,10,opt,name=tombstone,proto3,oneof" json:"tombstone,omitempty"`
+	// Absent unless the publisher has set Message.id.
+	Id            *string `protobuf:"bytes,11,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PulledMessage) Reset() {
 	*x = PulledMessage{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1502,7 @@ func (x *PulledMessage) String() string {
 func (*PulledMessage) ProtoMessage() {}
 
 func (x *PulledMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[15]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1515,7 @@ func (x *PulledMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PulledMessage.ProtoReflect.Descriptor instead.
 func (*PulledMessage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{15}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PulledMessage) GetPartition() uint32 {
@@ -1493,6 +1588,13 @@ func (x *PulledMessage) GetTombstone() bool {
 	return false
 }
 
+func (x *PulledMessage) GetId() string {
+	if x != nil && x.Id != nil {
+		return *x.Id
+	}
+	return ""
+}
+
 // SkippedRange is [from, to) of one partition.
 type SkippedRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1505,7 +1607,7 @@ type SkippedRange struct {
 
 func (x *SkippedRange) Reset() {
 	*x = SkippedRange{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1619,7 @@ func (x *SkippedRange) String() string {
 func (*SkippedRange) ProtoMessage() {}
 
 func (x *SkippedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[16]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1632,7 @@ func (x *SkippedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedRange.ProtoReflect.Descriptor instead.
 func (*SkippedRange) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{16}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SkippedRange) GetPartition() uint32 {
@@ -1581,7 +1683,7 @@ type StreamPullRequest struct {
 
 func (x *StreamPullRequest) Reset() {
 	*x = StreamPullRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1695,7 @@ func (x *StreamPullRequest) String() string {
 func (*StreamPullRequest) ProtoMessage() {}
 
 func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[17]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1708,7 @@ func (x *StreamPullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamPullRequest.ProtoReflect.Descriptor instead.
 func (*StreamPullRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{17}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StreamPullRequest) GetSubscription() string {
@@ -1700,7 +1802,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1814,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[18]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1827,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{18}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1774,7 +1876,7 @@ type AckUpTo struct {
 
 func (x *AckUpTo) Reset() {
 	*x = AckUpTo{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1888,7 @@ func (x *AckUpTo) String() string {
 func (*AckUpTo) ProtoMessage() {}
 
 func (x *AckUpTo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[19]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1901,7 @@ func (x *AckUpTo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckUpTo.ProtoReflect.Descriptor instead.
 func (*AckUpTo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{19}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AckUpTo) GetPartition() uint32 {
@@ -1832,7 +1934,7 @@ type AckOffsets struct {
 
 func (x *AckOffsets) Reset() {
 	*x = AckOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1946,7 @@ func (x *AckOffsets) String() string {
 func (*AckOffsets) ProtoMessage() {}
 
 func (x *AckOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[20]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1959,7 @@ func (x *AckOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckOffsets.ProtoReflect.Descriptor instead.
 func (*AckOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{20}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AckOffsets) GetPartition() uint32 {
@@ -1891,7 +1993,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2005,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[21]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2018,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{21}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AckResponse) GetResults() []*AckResult {
@@ -1939,7 +2041,7 @@ type AckResult struct {
 
 func (x *AckResult) Reset() {
 	*x = AckResult{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2053,7 @@ func (x *AckResult) String() string {
 func (*AckResult) ProtoMessage() {}
 
 func (x *AckResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[22]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2066,7 @@ func (x *AckResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResult.ProtoReflect.Descriptor instead.
 func (*AckResult) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{22}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AckResult) GetPartition() uint32 {
@@ -2001,7 +2103,7 @@ type DeliveredOffsets struct {
 
 func (x *DeliveredOffsets) Reset() {
 	*x = DeliveredOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2115,7 @@ func (x *DeliveredOffsets) String() string {
 func (*DeliveredOffsets) ProtoMessage() {}
 
 func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[23]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2128,7 @@ func (x *DeliveredOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveredOffsets.ProtoReflect.Descriptor instead.
 func (*DeliveredOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{23}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeliveredOffsets) GetPartition() uint32 {
@@ -2079,7 +2181,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2193,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[24]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2206,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{24}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -2178,7 +2280,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2292,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2305,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
 }
 
 type ExtendLeaseRequest struct {
@@ -2223,7 +2325,7 @@ type ExtendLeaseRequest struct {
 
 func (x *ExtendLeaseRequest) Reset() {
 	*x = ExtendLeaseRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2337,7 @@ func (x *ExtendLeaseRequest) String() string {
 func (*ExtendLeaseRequest) ProtoMessage() {}
 
 func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2350,7 @@ func (x *ExtendLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExtendLeaseRequest) GetSubscription() string {
@@ -2313,7 +2415,7 @@ type MemberReport struct {
 
 func (x *MemberReport) Reset() {
 	*x = MemberReport{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2427,7 @@ func (x *MemberReport) String() string {
 func (*MemberReport) ProtoMessage() {}
 
 func (x *MemberReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2440,7 @@ func (x *MemberReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
 func (*MemberReport) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MemberReport) GetGeneration() uint64 {
@@ -2391,7 +2493,7 @@ type RunningHandlers struct {
 
 func (x *RunningHandlers) Reset() {
 	*x = RunningHandlers{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2505,7 @@ func (x *RunningHandlers) String() string {
 func (*RunningHandlers) ProtoMessage() {}
 
 func (x *RunningHandlers) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2518,7 @@ func (x *RunningHandlers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningHandlers.ProtoReflect.Descriptor instead.
 func (*RunningHandlers) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RunningHandlers) GetMessages() uint32 {
@@ -2464,7 +2566,7 @@ type MemberDrain struct {
 
 func (x *MemberDrain) Reset() {
 	*x = MemberDrain{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2578,7 @@ func (x *MemberDrain) String() string {
 func (*MemberDrain) ProtoMessage() {}
 
 func (x *MemberDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2591,7 @@ func (x *MemberDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberDrain.ProtoReflect.Descriptor instead.
 func (*MemberDrain) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MemberDrain) GetStarted() *timestamppb.Timestamp {
@@ -2523,7 +2625,7 @@ type ExtendLeaseResponse struct {
 
 func (x *ExtendLeaseResponse) Reset() {
 	*x = ExtendLeaseResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2637,7 @@ func (x *ExtendLeaseResponse) String() string {
 func (*ExtendLeaseResponse) ProtoMessage() {}
 
 func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2650,7 @@ func (x *ExtendLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeaseResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExtendLeaseResponse) GetAssignment() *Assignment {
@@ -2583,7 +2685,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2697,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2710,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Assignment) GetGeneration() uint64 {
@@ -2677,7 +2779,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2791,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2804,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AssignedPartition) GetPartition() uint32 {
@@ -2753,7 +2855,7 @@ type SeekRequest struct {
 
 func (x *SeekRequest) Reset() {
 	*x = SeekRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2867,7 @@ func (x *SeekRequest) String() string {
 func (*SeekRequest) ProtoMessage() {}
 
 func (x *SeekRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2880,7 @@ func (x *SeekRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekRequest.ProtoReflect.Descriptor instead.
 func (*SeekRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SeekRequest) GetSubscription() string {
@@ -2910,7 +3012,7 @@ type SeekOffsets struct {
 
 func (x *SeekOffsets) Reset() {
 	*x = SeekOffsets{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3024,7 @@ func (x *SeekOffsets) String() string {
 func (*SeekOffsets) ProtoMessage() {}
 
 func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3037,7 @@ func (x *SeekOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffsets.ProtoReflect.Descriptor instead.
 func (*SeekOffsets) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SeekOffsets) GetOffsets() []*SeekOffset {
@@ -2956,7 +3058,7 @@ type SeekOffset struct {
 
 func (x *SeekOffset) Reset() {
 	*x = SeekOffset{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3070,7 @@ func (x *SeekOffset) String() string {
 func (*SeekOffset) ProtoMessage() {}
 
 func (x *SeekOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3083,7 @@ func (x *SeekOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekOffset.ProtoReflect.Descriptor instead.
 func (*SeekOffset) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SeekOffset) GetPartition() uint32 {
@@ -3008,7 +3110,7 @@ type SeekResponse struct {
 
 func (x *SeekResponse) Reset() {
 	*x = SeekResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3020,7 +3122,7 @@ func (x *SeekResponse) String() string {
 func (*SeekResponse) ProtoMessage() {}
 
 func (x *SeekResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3033,7 +3135,7 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SeekResponse) GetGeneration() uint64 {
@@ -3060,7 +3162,7 @@ type LeaveSubscriptionRequest struct {
 
 func (x *LeaveSubscriptionRequest) Reset() {
 	*x = LeaveSubscriptionRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3174,7 @@ func (x *LeaveSubscriptionRequest) String() string {
 func (*LeaveSubscriptionRequest) ProtoMessage() {}
 
 func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3187,7 @@ func (x *LeaveSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LeaveSubscriptionRequest) GetSubscription() string {
@@ -3110,7 +3212,7 @@ type LeaveSubscriptionResponse struct {
 
 func (x *LeaveSubscriptionResponse) Reset() {
 	*x = LeaveSubscriptionResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3224,7 @@ func (x *LeaveSubscriptionResponse) String() string {
 func (*LeaveSubscriptionResponse) ProtoMessage() {}
 
 func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3237,7 @@ func (x *LeaveSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{39}
 }
 
 type OpenProducerRequest struct {
@@ -3158,7 +3260,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3272,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3285,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *OpenProducerRequest) GetName() string {
@@ -3242,7 +3344,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3356,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_pubsub_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3369,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_pubsub_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *OpenProducerResponse) GetId() uint64 {
@@ -3302,7 +3404,7 @@ var File_tapedeck_v1_pubsub_proto protoreflect.FileDescriptor
 
 const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\n" +
-	"\x18tapedeck/v1/pubsub.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/types.proto\"\xa6\x02\n" +
+	"\x18tapedeck/v1/pubsub.proto\x12\vtapedeck.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17tapedeck/v1/types.proto\"\xc2\x02\n" +
 	"\aMessage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12D\n" +
@@ -3311,12 +3413,14 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"attributes\x129\n" +
 	"\n" +
 	"event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12!\n" +
-	"\ttombstone\x18\x05 \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
+	"\ttombstone\x18\x05 \x01(\bH\x00R\ttombstone\x88\x01\x01\x12\x13\n" +
+	"\x02id\x18\x06 \x01(\tH\x01R\x02id\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_tombstone\"b\n" +
+	"_tombstoneB\x05\n" +
+	"\x03_id\"b\n" +
 	"\bProducer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -3339,7 +3443,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12(\n" +
-	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\xe0\x01\n" +
+	"\x05error\x18\x04 \x01(\v2\x12.google.rpc.StatusR\x05error\"\x82\x02\n" +
 	"\x13PublishBatchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -3348,12 +3452,17 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\n" +
 	"no_forward\x18\x05 \x01(\bR\tnoForward\x12\x19\n" +
 	"\btopic_id\x18\x06 \x01(\x04R\atopicId\x12/\n" +
-	"\bkey_hash\x18\a \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\"\x85\x01\n" +
+	"\bkey_hash\x18\a \x01(\x0e2\x14.tapedeck.v1.KeyHashR\akeyHash\x12 \n" +
+	"\vdeduplicate\x18\b \x01(\bR\vdeduplicate\"\xbd\x01\n" +
 	"\x14PublishBatchResponse\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12;\n" +
 	"\vappend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"appendTime\x12\x1c\n" +
-	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\xd5\x02\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x126\n" +
+	"\arepeats\x18\x04 \x03(\v2\x1c.tapedeck.v1.RepeatedMessageR\arepeats\"?\n" +
+	"\x0fRepeatedMessage\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\"\xd5\x02\n" +
 	"\fFetchRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -3374,7 +3483,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"nextOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x03 \x01(\x04R\rhighWatermark\x12\x1b\n" +
 	"\tlog_start\x18\x04 \x01(\x04R\blogStart\x12/\n" +
-	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\"\xa7\x03\n" +
+	"\x06ranges\x18\x05 \x03(\v2\x17.tapedeck.v1.BatchRangeR\x06ranges\"\xc3\x03\n" +
 	"\x0eFetchedMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
@@ -3387,12 +3496,14 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"event_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12;\n" +
 	"\vappend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"appendTime\x12!\n" +
-	"\ttombstone\x18\b \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
+	"\ttombstone\x18\b \x01(\bH\x00R\ttombstone\x88\x01\x01\x12\x13\n" +
+	"\x02id\x18\t \x01(\tH\x01R\x02id\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_tombstone\"\x96\x01\n" +
+	"_tombstoneB\x05\n" +
+	"\x03_id\"\x96\x01\n" +
 	"\n" +
 	"BatchRange\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
@@ -3441,7 +3552,7 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12#\n" +
-	"\rnack_sequence\x18\x04 \x01(\x04R\fnackSequence\"\xdb\x03\n" +
+	"\rnack_sequence\x18\x04 \x01(\x04R\fnackSequence\"\xf7\x03\n" +
 	"\rPulledMessage\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1a\n" +
@@ -3457,12 +3568,14 @@ const file_tapedeck_v1_pubsub_proto_rawDesc = "" +
 	"appendTime\x12\x18\n" +
 	"\aattempt\x18\t \x01(\rR\aattempt\x12!\n" +
 	"\ttombstone\x18\n" +
-	" \x01(\bH\x00R\ttombstone\x88\x01\x01\x1a=\n" +
+	" \x01(\bH\x00R\ttombstone\x88\x01\x01\x12\x13\n" +
+	"\x02id\x18\v \x01(\tH\x01R\x02id\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_tombstone\"P\n" +
+	"_tombstoneB\x05\n" +
+	"\x03_id\"P\n" +
 	"\fSkippedRange\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -3644,7 +3757,7 @@ func file_tapedeck_v1_pubsub_proto_rawDescGZIP() []byte {
 	return file_tapedeck_v1_pubsub_proto_rawDescData
 }
 
-var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_tapedeck_v1_pubsub_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*Message)(nil),                   // 0: tapedeck.v1.Message
 	(*Producer)(nil),                  // 1: tapedeck.v1.Producer
@@ -3653,131 +3766,133 @@ var file_tapedeck_v1_pubsub_proto_goTypes = []any{
 	(*PublishResult)(nil),             // 4: tapedeck.v1.PublishResult
 	(*PublishBatchRequest)(nil),       // 5: tapedeck.v1.PublishBatchRequest
 	(*PublishBatchResponse)(nil),      // 6: tapedeck.v1.PublishBatchResponse
-	(*FetchRequest)(nil),              // 7: tapedeck.v1.FetchRequest
-	(*FetchResponse)(nil),             // 8: tapedeck.v1.FetchResponse
-	(*FetchedMessage)(nil),            // 9: tapedeck.v1.FetchedMessage
-	(*BatchRange)(nil),                // 10: tapedeck.v1.BatchRange
-	(*PullRequest)(nil),               // 11: tapedeck.v1.PullRequest
-	(*FlowControl)(nil),               // 12: tapedeck.v1.FlowControl
-	(*PullResponse)(nil),              // 13: tapedeck.v1.PullResponse
-	(*Continuation)(nil),              // 14: tapedeck.v1.Continuation
-	(*PulledMessage)(nil),             // 15: tapedeck.v1.PulledMessage
-	(*SkippedRange)(nil),              // 16: tapedeck.v1.SkippedRange
-	(*StreamPullRequest)(nil),         // 17: tapedeck.v1.StreamPullRequest
-	(*AckRequest)(nil),                // 18: tapedeck.v1.AckRequest
-	(*AckUpTo)(nil),                   // 19: tapedeck.v1.AckUpTo
-	(*AckOffsets)(nil),                // 20: tapedeck.v1.AckOffsets
-	(*AckResponse)(nil),               // 21: tapedeck.v1.AckResponse
-	(*AckResult)(nil),                 // 22: tapedeck.v1.AckResult
-	(*DeliveredOffsets)(nil),          // 23: tapedeck.v1.DeliveredOffsets
-	(*NackRequest)(nil),               // 24: tapedeck.v1.NackRequest
-	(*NackResponse)(nil),              // 25: tapedeck.v1.NackResponse
-	(*ExtendLeaseRequest)(nil),        // 26: tapedeck.v1.ExtendLeaseRequest
-	(*MemberReport)(nil),              // 27: tapedeck.v1.MemberReport
-	(*RunningHandlers)(nil),           // 28: tapedeck.v1.RunningHandlers
-	(*MemberDrain)(nil),               // 29: tapedeck.v1.MemberDrain
-	(*ExtendLeaseResponse)(nil),       // 30: tapedeck.v1.ExtendLeaseResponse
-	(*Assignment)(nil),                // 31: tapedeck.v1.Assignment
-	(*AssignedPartition)(nil),         // 32: tapedeck.v1.AssignedPartition
-	(*SeekRequest)(nil),               // 33: tapedeck.v1.SeekRequest
-	(*SeekOffsets)(nil),               // 34: tapedeck.v1.SeekOffsets
-	(*SeekOffset)(nil),                // 35: tapedeck.v1.SeekOffset
-	(*SeekResponse)(nil),              // 36: tapedeck.v1.SeekResponse
-	(*LeaveSubscriptionRequest)(nil),  // 37: tapedeck.v1.LeaveSubscriptionRequest
-	(*LeaveSubscriptionResponse)(nil), // 38: tapedeck.v1.LeaveSubscriptionResponse
-	(*OpenProducerRequest)(nil),       // 39: tapedeck.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),      // 40: tapedeck.v1.OpenProducerResponse
-	nil,                               // 41: tapedeck.v1.Message.AttributesEntry
-	nil,                               // 42: tapedeck.v1.FetchedMessage.AttributesEntry
-	nil,                               // 43: tapedeck.v1.PulledMessage.AttributesEntry
-	(*timestamppb.Timestamp)(nil),     // 44: google.protobuf.Timestamp
-	(KeyHash)(0),                      // 45: tapedeck.v1.KeyHash
-	(*status.Status)(nil),             // 46: google.rpc.Status
-	(*durationpb.Duration)(nil),       // 47: google.protobuf.Duration
-	(*emptypb.Empty)(nil),             // 48: google.protobuf.Empty
-	(*SeekCursor)(nil),                // 49: tapedeck.v1.SeekCursor
+	(*RepeatedMessage)(nil),           // 7: tapedeck.v1.RepeatedMessage
+	(*FetchRequest)(nil),              // 8: tapedeck.v1.FetchRequest
+	(*FetchResponse)(nil),             // 9: tapedeck.v1.FetchResponse
+	(*FetchedMessage)(nil),            // 10: tapedeck.v1.FetchedMessage
+	(*BatchRange)(nil),                // 11: tapedeck.v1.BatchRange
+	(*PullRequest)(nil),               // 12: tapedeck.v1.PullRequest
+	(*FlowControl)(nil),               // 13: tapedeck.v1.FlowControl
+	(*PullResponse)(nil),              // 14: tapedeck.v1.PullResponse
+	(*Continuation)(nil),              // 15: tapedeck.v1.Continuation
+	(*PulledMessage)(nil),             // 16: tapedeck.v1.PulledMessage
+	(*SkippedRange)(nil),              // 17: tapedeck.v1.SkippedRange
+	(*StreamPullRequest)(nil),         // 18: tapedeck.v1.StreamPullRequest
+	(*AckRequest)(nil),                // 19: tapedeck.v1.AckRequest
+	(*AckUpTo)(nil),                   // 20: tapedeck.v1.AckUpTo
+	(*AckOffsets)(nil),                // 21: tapedeck.v1.AckOffsets
+	(*AckResponse)(nil),               // 22: tapedeck.v1.AckResponse
+	(*AckResult)(nil),                 // 23: tapedeck.v1.AckResult
+	(*DeliveredOffsets)(nil),          // 24: tapedeck.v1.DeliveredOffsets
+	(*NackRequest)(nil),               // 25: tapedeck.v1.NackRequest
+	(*NackResponse)(nil),              // 26: tapedeck.v1.NackResponse
+	(*ExtendLeaseRequest)(nil),        // 27: tapedeck.v1.ExtendLeaseRequest
+	(*MemberReport)(nil),              // 28: tapedeck.v1.MemberReport
+	(*RunningHandlers)(nil),           // 29: tapedeck.v1.RunningHandlers
+	(*MemberDrain)(nil),               // 30: tapedeck.v1.MemberDrain
+	(*ExtendLeaseResponse)(nil),       // 31: tapedeck.v1.ExtendLeaseResponse
+	(*Assignment)(nil),                // 32: tapedeck.v1.Assignment
+	(*AssignedPartition)(nil),         // 33: tapedeck.v1.AssignedPartition
+	(*SeekRequest)(nil),               // 34: tapedeck.v1.SeekRequest
+	(*SeekOffsets)(nil),               // 35: tapedeck.v1.SeekOffsets
+	(*SeekOffset)(nil),                // 36: tapedeck.v1.SeekOffset
+	(*SeekResponse)(nil),              // 37: tapedeck.v1.SeekResponse
+	(*LeaveSubscriptionRequest)(nil),  // 38: tapedeck.v1.LeaveSubscriptionRequest
+	(*LeaveSubscriptionResponse)(nil), // 39: tapedeck.v1.LeaveSubscriptionResponse
+	(*OpenProducerRequest)(nil),       // 40: tapedeck.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),      // 41: tapedeck.v1.OpenProducerResponse
+	nil,                               // 42: tapedeck.v1.Message.AttributesEntry
+	nil,                               // 43: tapedeck.v1.FetchedMessage.AttributesEntry
+	nil,                               // 44: tapedeck.v1.PulledMessage.AttributesEntry
+	(*timestamppb.Timestamp)(nil),     // 45: google.protobuf.Timestamp
+	(KeyHash)(0),                      // 46: tapedeck.v1.KeyHash
+	(*status.Status)(nil),             // 47: google.rpc.Status
+	(*durationpb.Duration)(nil),       // 48: google.protobuf.Duration
+	(*emptypb.Empty)(nil),             // 49: google.protobuf.Empty
+	(*SeekCursor)(nil),                // 50: tapedeck.v1.SeekCursor
 }
 var file_tapedeck_v1_pubsub_proto_depIdxs = []int32{
-	41, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
-	44, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
+	42, // 0: tapedeck.v1.Message.attributes:type_name -> tapedeck.v1.Message.AttributesEntry
+	45, // 1: tapedeck.v1.Message.event_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: tapedeck.v1.PublishRequest.messages:type_name -> tapedeck.v1.Message
 	1,  // 3: tapedeck.v1.PublishRequest.producer:type_name -> tapedeck.v1.Producer
-	45, // 4: tapedeck.v1.PublishRequest.key_hash:type_name -> tapedeck.v1.KeyHash
+	46, // 4: tapedeck.v1.PublishRequest.key_hash:type_name -> tapedeck.v1.KeyHash
 	4,  // 5: tapedeck.v1.PublishResponse.results:type_name -> tapedeck.v1.PublishResult
-	46, // 6: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
-	45, // 7: tapedeck.v1.PublishBatchRequest.key_hash:type_name -> tapedeck.v1.KeyHash
-	44, // 8: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
-	47, // 9: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
-	9,  // 10: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
-	10, // 11: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	42, // 12: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
-	44, // 13: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
-	44, // 14: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
-	47, // 15: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	44, // 16: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
-	12, // 17: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
-	15, // 18: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
-	16, // 19: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
-	10, // 20: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
-	14, // 21: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
-	43, // 22: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
-	44, // 23: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
-	44, // 24: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
-	44, // 25: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
-	19, // 26: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
-	20, // 27: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
-	22, // 28: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
-	46, // 29: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
-	23, // 30: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	47, // 31: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	23, // 32: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
-	47, // 33: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
-	27, // 34: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
-	29, // 35: tapedeck.v1.MemberReport.drain:type_name -> tapedeck.v1.MemberDrain
-	28, // 36: tapedeck.v1.MemberReport.handlers:type_name -> tapedeck.v1.RunningHandlers
-	47, // 37: tapedeck.v1.RunningHandlers.running_for:type_name -> google.protobuf.Duration
-	44, // 38: tapedeck.v1.MemberDrain.started:type_name -> google.protobuf.Timestamp
-	23, // 39: tapedeck.v1.MemberDrain.unstarted:type_name -> tapedeck.v1.DeliveredOffsets
-	31, // 40: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
-	32, // 41: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
-	23, // 42: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
-	47, // 43: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
-	23, // 44: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
-	47, // 45: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
-	48, // 46: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
-	48, // 47: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
-	44, // 48: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
-	34, // 49: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
-	44, // 50: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
-	35, // 51: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
-	49, // 52: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
-	2,  // 53: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
-	5,  // 54: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
-	7,  // 55: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
-	11, // 56: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
-	17, // 57: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
-	18, // 58: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
-	24, // 59: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
-	26, // 60: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
-	33, // 61: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
-	37, // 62: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
-	39, // 63: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
-	3,  // 64: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
-	6,  // 65: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
-	8,  // 66: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
-	13, // 67: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
-	13, // 68: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
-	21, // 69: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
-	25, // 70: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
-	30, // 71: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
-	36, // 72: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
-	38, // 73: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
-	40, // 74: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
-	64, // [64:75] is the sub-list for method output_type
-	53, // [53:64] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	47, // 6: tapedeck.v1.PublishResult.error:type_name -> google.rpc.Status
+	46, // 7: tapedeck.v1.PublishBatchRequest.key_hash:type_name -> tapedeck.v1.KeyHash
+	45, // 8: tapedeck.v1.PublishBatchResponse.append_time:type_name -> google.protobuf.Timestamp
+	7,  // 9: tapedeck.v1.PublishBatchResponse.repeats:type_name -> tapedeck.v1.RepeatedMessage
+	48, // 10: tapedeck.v1.FetchRequest.wait:type_name -> google.protobuf.Duration
+	10, // 11: tapedeck.v1.FetchResponse.messages:type_name -> tapedeck.v1.FetchedMessage
+	11, // 12: tapedeck.v1.FetchResponse.ranges:type_name -> tapedeck.v1.BatchRange
+	43, // 13: tapedeck.v1.FetchedMessage.attributes:type_name -> tapedeck.v1.FetchedMessage.AttributesEntry
+	45, // 14: tapedeck.v1.FetchedMessage.event_time:type_name -> google.protobuf.Timestamp
+	45, // 15: tapedeck.v1.FetchedMessage.append_time:type_name -> google.protobuf.Timestamp
+	48, // 16: tapedeck.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	45, // 17: tapedeck.v1.PullRequest.started:type_name -> google.protobuf.Timestamp
+	13, // 18: tapedeck.v1.PullRequest.flow_control:type_name -> tapedeck.v1.FlowControl
+	16, // 19: tapedeck.v1.PullResponse.messages:type_name -> tapedeck.v1.PulledMessage
+	17, // 20: tapedeck.v1.PullResponse.skipped:type_name -> tapedeck.v1.SkippedRange
+	11, // 21: tapedeck.v1.PullResponse.ranges:type_name -> tapedeck.v1.BatchRange
+	15, // 22: tapedeck.v1.PullResponse.continuations:type_name -> tapedeck.v1.Continuation
+	44, // 23: tapedeck.v1.PulledMessage.attributes:type_name -> tapedeck.v1.PulledMessage.AttributesEntry
+	45, // 24: tapedeck.v1.PulledMessage.event_time:type_name -> google.protobuf.Timestamp
+	45, // 25: tapedeck.v1.PulledMessage.append_time:type_name -> google.protobuf.Timestamp
+	45, // 26: tapedeck.v1.StreamPullRequest.started:type_name -> google.protobuf.Timestamp
+	20, // 27: tapedeck.v1.AckRequest.up_to:type_name -> tapedeck.v1.AckUpTo
+	21, // 28: tapedeck.v1.AckRequest.offsets:type_name -> tapedeck.v1.AckOffsets
+	23, // 29: tapedeck.v1.AckResponse.results:type_name -> tapedeck.v1.AckResult
+	47, // 30: tapedeck.v1.AckResult.error:type_name -> google.rpc.Status
+	24, // 31: tapedeck.v1.NackRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	48, // 32: tapedeck.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	24, // 33: tapedeck.v1.ExtendLeaseRequest.offsets:type_name -> tapedeck.v1.DeliveredOffsets
+	48, // 34: tapedeck.v1.ExtendLeaseRequest.extension:type_name -> google.protobuf.Duration
+	28, // 35: tapedeck.v1.ExtendLeaseRequest.report:type_name -> tapedeck.v1.MemberReport
+	30, // 36: tapedeck.v1.MemberReport.drain:type_name -> tapedeck.v1.MemberDrain
+	29, // 37: tapedeck.v1.MemberReport.handlers:type_name -> tapedeck.v1.RunningHandlers
+	48, // 38: tapedeck.v1.RunningHandlers.running_for:type_name -> google.protobuf.Duration
+	45, // 39: tapedeck.v1.MemberDrain.started:type_name -> google.protobuf.Timestamp
+	24, // 40: tapedeck.v1.MemberDrain.unstarted:type_name -> tapedeck.v1.DeliveredOffsets
+	32, // 41: tapedeck.v1.ExtendLeaseResponse.assignment:type_name -> tapedeck.v1.Assignment
+	33, // 42: tapedeck.v1.Assignment.partitions:type_name -> tapedeck.v1.AssignedPartition
+	24, // 43: tapedeck.v1.Assignment.expired:type_name -> tapedeck.v1.DeliveredOffsets
+	48, // 44: tapedeck.v1.Assignment.valid_for:type_name -> google.protobuf.Duration
+	24, // 45: tapedeck.v1.Assignment.skipped:type_name -> tapedeck.v1.DeliveredOffsets
+	48, // 46: tapedeck.v1.AssignedPartition.time_left:type_name -> google.protobuf.Duration
+	49, // 47: tapedeck.v1.SeekRequest.earliest:type_name -> google.protobuf.Empty
+	49, // 48: tapedeck.v1.SeekRequest.latest:type_name -> google.protobuf.Empty
+	45, // 49: tapedeck.v1.SeekRequest.time:type_name -> google.protobuf.Timestamp
+	35, // 50: tapedeck.v1.SeekRequest.offsets:type_name -> tapedeck.v1.SeekOffsets
+	45, // 51: tapedeck.v1.SeekRequest.event_time:type_name -> google.protobuf.Timestamp
+	36, // 52: tapedeck.v1.SeekOffsets.offsets:type_name -> tapedeck.v1.SeekOffset
+	50, // 53: tapedeck.v1.SeekResponse.cursors:type_name -> tapedeck.v1.SeekCursor
+	2,  // 54: tapedeck.v1.PubSubService.Publish:input_type -> tapedeck.v1.PublishRequest
+	5,  // 55: tapedeck.v1.PubSubService.PublishBatch:input_type -> tapedeck.v1.PublishBatchRequest
+	8,  // 56: tapedeck.v1.PubSubService.Fetch:input_type -> tapedeck.v1.FetchRequest
+	12, // 57: tapedeck.v1.PubSubService.Pull:input_type -> tapedeck.v1.PullRequest
+	18, // 58: tapedeck.v1.PubSubService.StreamPull:input_type -> tapedeck.v1.StreamPullRequest
+	19, // 59: tapedeck.v1.PubSubService.Ack:input_type -> tapedeck.v1.AckRequest
+	25, // 60: tapedeck.v1.PubSubService.Nack:input_type -> tapedeck.v1.NackRequest
+	27, // 61: tapedeck.v1.PubSubService.ExtendLease:input_type -> tapedeck.v1.ExtendLeaseRequest
+	34, // 62: tapedeck.v1.PubSubService.Seek:input_type -> tapedeck.v1.SeekRequest
+	38, // 63: tapedeck.v1.PubSubService.LeaveSubscription:input_type -> tapedeck.v1.LeaveSubscriptionRequest
+	40, // 64: tapedeck.v1.PubSubService.OpenProducer:input_type -> tapedeck.v1.OpenProducerRequest
+	3,  // 65: tapedeck.v1.PubSubService.Publish:output_type -> tapedeck.v1.PublishResponse
+	6,  // 66: tapedeck.v1.PubSubService.PublishBatch:output_type -> tapedeck.v1.PublishBatchResponse
+	9,  // 67: tapedeck.v1.PubSubService.Fetch:output_type -> tapedeck.v1.FetchResponse
+	14, // 68: tapedeck.v1.PubSubService.Pull:output_type -> tapedeck.v1.PullResponse
+	14, // 69: tapedeck.v1.PubSubService.StreamPull:output_type -> tapedeck.v1.PullResponse
+	22, // 70: tapedeck.v1.PubSubService.Ack:output_type -> tapedeck.v1.AckResponse
+	26, // 71: tapedeck.v1.PubSubService.Nack:output_type -> tapedeck.v1.NackResponse
+	31, // 72: tapedeck.v1.PubSubService.ExtendLease:output_type -> tapedeck.v1.ExtendLeaseResponse
+	37, // 73: tapedeck.v1.PubSubService.Seek:output_type -> tapedeck.v1.SeekResponse
+	39, // 74: tapedeck.v1.PubSubService.LeaveSubscription:output_type -> tapedeck.v1.LeaveSubscriptionResponse
+	41, // 75: tapedeck.v1.PubSubService.OpenProducer:output_type -> tapedeck.v1.OpenProducerResponse
+	65, // [65:76] is the sub-list for method output_type
+	54, // [54:65] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_pubsub_proto_init() }
@@ -3788,10 +3903,10 @@ func file_tapedeck_v1_pubsub_proto_init() {
 	file_tapedeck_v1_types_proto_init()
 	file_tapedeck_v1_pubsub_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tapedeck_v1_pubsub_proto_msgTypes[2].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[15].OneofWrappers = []any{}
-	file_tapedeck_v1_pubsub_proto_msgTypes[33].OneofWrappers = []any{
+	file_tapedeck_v1_pubsub_proto_msgTypes[10].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tapedeck_v1_pubsub_proto_msgTypes[34].OneofWrappers = []any{
 		(*SeekRequest_Earliest)(nil),
 		(*SeekRequest_Latest)(nil),
 		(*SeekRequest_Time)(nil),
@@ -3805,7 +3920,7 @@ func file_tapedeck_v1_pubsub_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_pubsub_proto_rawDesc), len(file_tapedeck_v1_pubsub_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

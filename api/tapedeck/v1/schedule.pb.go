@@ -260,7 +260,10 @@ type ScheduleResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Unset for a duplicate of a message with a delay.
-	DueTime       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=due_time,json=dueTime,proto3" json:"due_time,omitempty"`
+	DueTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=due_time,json=dueTime,proto3" json:"due_time,omitempty"`
+	// True if an earlier attempt has scheduled the message, or an earlier message with its Message.id was
+	// scheduled. In the latter case, id is that message's, and due_time is unset.
+	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +310,13 @@ func (x *ScheduleResult) GetDueTime() *timestamppb.Timestamp {
 		return x.DueTime
 	}
 	return nil
+}
+
+func (x *ScheduleResult) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
 }
 
 type ListScheduledRequest struct {
@@ -578,10 +588,11 @@ const file_tapedeck_v1_schedule_proto_rawDesc = "" +
 	"\bproducer\x18\x03 \x01(\v2\x15.tapedeck.v1.ProducerR\bproducer\"g\n" +
 	"\x10ScheduleResponse\x125\n" +
 	"\aresults\x18\x01 \x03(\v2\x1b.tapedeck.v1.ScheduleResultR\aresults\x12\x1c\n" +
-	"\tduplicate\x18\x02 \x01(\bR\tduplicate\"W\n" +
+	"\tduplicate\x18\x02 \x01(\bR\tduplicate\"u\n" +
 	"\x0eScheduleResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
-	"\bdue_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\adueTime\"h\n" +
+	"\bdue_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\adueTime\x12\x1c\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"h\n" +
 	"\x14ListScheduledRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +

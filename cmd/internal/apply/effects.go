@@ -93,6 +93,13 @@ func smallerMessages(have, want *topic) []effect {
 	return explain("refuses new messages above %s", formatSize(uint64(want.MaxMessageBytes)))
 }
 
+func shorterIDWindow(have, want *topic) []effect {
+	if want.IDWindow >= have.IDWindow {
+		return nil
+	}
+	return explain("forgets message IDs sooner, so that a late repeat is stored again")
+}
+
 func newCompaction(have, want *topic) []effect {
 	if !want.cleanup.Compacts() || have.cleanup.Compacts() {
 		return nil

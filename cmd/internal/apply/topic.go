@@ -31,6 +31,7 @@ var topics = kind[topic]{
 			Replicas:        model.DefaultReplicas,
 			RetentionTime:   model.DefaultRetention,
 			MaxMessageBytes: model.MaxMessageBytes,
+			IDWindow:        model.DefaultIDWindow,
 		},
 		cleanup: model.Cleanup{Policy: model.CleanupDelete, TombstoneRetention: model.DefaultTombstoneRetention},
 	},
@@ -60,6 +61,9 @@ var topics = kind[topic]{
 		{name: "max-message-bytes", help: "Maximum message size, from 1KiB to 10MiB (default: 1MiB).",
 			value:   bind(size[uint32](1, math.MaxUint32), func(t *topic) *uint32 { return &t.MaxMessageBytes }),
 			effects: smallerMessages},
+		{name: "id-window", help: "How long a repeated message ID is dropped, from 1s to 1d (default: 10m).",
+			value:   bind(positiveDuration, func(t *topic) *time.Duration { return &t.IDWindow }),
+			effects: shorterIDWindow},
 		{name: "cleanup", help: "What removes messages: retention (delete, the default), compaction, or both.",
 			value:   bind(cleanupPolicy, func(t *topic) *model.CleanupPolicy { return &t.cleanup.Policy }),
 			effects: newCompaction},
@@ -89,6 +93,7 @@ func topicFromAPI(in *tapedeckv1.Topic) topic {
 	t.LocalRetentionTime = in.GetLocalRetentionTime().AsDuration()
 	t.RetentionBytes = in.GetRetentionBytes()
 	t.MaxMessageBytes = in.GetMaxMessageBytes()
+	t.IDWindow = cmp.Or(in.GetIdWindow().AsDuration(), model.DefaultIDWindow)
 	if c := in.GetCleanup(); c != nil {
 		t.cleanup = model.Cleanup{
 			Policy:             model.CleanupPolicy(c.GetPolicy()),
@@ -125,6 +130,7 @@ func (t *topic) create(ctx context.Context, cl *client.Client) ([]string, error)
 		LocalRetentionTime: changedDuration(0, t.LocalRetentionTime),
 		RetentionBytes:     t.RetentionBytes,
 		MaxMessageBytes:    t.MaxMessageBytes,
+		IdWindow:           changedDuration(defaults.IDWindow, t.IDWindow),
 		Cleanup:            changedCleanup(defaults.cleanup, t.cleanup),
 	})
 	return resp.GetWarnings(), err
@@ -160,6 +166,7 @@ func (t *topic) update(ctx context.Context, cl *client.Client, have *topic) ([]s
 		LocalRetentionTime: changedDuration(have.LocalRetentionTime, t.LocalRetentionTime),
 		RetentionBytes:     changed(have.RetentionBytes, t.RetentionBytes),
 		MaxMessageBytes:    changed(have.MaxMessageBytes, t.MaxMessageBytes),
+		IdWindow:           changedDuration(have.IDWindow, t.IDWindow),
 		Cleanup:            changedCleanup(have.cleanup, t.cleanup),
 	}
 	resp, err := cl.UpdateTopic(ctx, update)

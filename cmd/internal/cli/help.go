@@ -86,6 +86,8 @@ var helpTexts = map[string]string{
 		"backlog.",
 	"tombstone_retention_help": "How long a tombstone stays after compaction has reached it " +
 		"(default for a new topic: 1d).",
+	"id_window_help": "How long a repeated message ID is dropped, from 1s to 1d (default for a new topic: 10m).",
+	"pub_id_help":    "Message ID, for an input of one message. A repeat within the topic's ID window is not stored.",
 	"tombstone_help": "Delete keys from a compacted topic: that of --key, or else one per input line.",
 	"topic_name_help": "Topic name: 1 to 249 characters from A-Z a-z 0-9 . _ - (put a name that starts with - " +
 		"after --).",

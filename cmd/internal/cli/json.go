@@ -43,6 +43,7 @@ func (w jsonWriter) Write(text []byte) (int, error) {
 type MessageLine struct {
 	Partition     uint32            `json:"partition"`
 	Offset        uint64            `json:"offset"`
+	ID            string            `json:"id,omitempty"`
 	Key           *string           `json:"key,omitempty"`
 	KeyBase64     []byte            `json:"keyBase64,omitempty"`
 	Payload       *string           `json:"payload,omitempty"`
@@ -57,7 +58,7 @@ type MessageLine struct {
 // LineOf converts a message.
 func LineOf(m *client.Message) MessageLine {
 	line := MessageLine{
-		Partition: m.Partition, Offset: m.Offset, Attributes: m.Attributes,
+		Partition: m.Partition, Offset: m.Offset, ID: m.ID, Attributes: m.Attributes,
 		AppendTime: m.AppendTime.UTC(), Attempt: m.Attempt, Tombstone: m.Tombstone,
 	}
 	if !m.EventTime.IsZero() {

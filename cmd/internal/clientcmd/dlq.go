@@ -333,6 +333,9 @@ func (c *dlqShowCmd) run(ctx context.Context, cl *client.Client, p *printer) err
 	facts := []any{"from", from, "subscription", m.Attributes[letterSubscription],
 		"attempts", m.Attributes[letterAttempts], "reason", m.Attributes[letterReason], "error", m.Attributes[letterError],
 		"moved", m.AppendTime.Format(time.RFC3339), "key", readable(m.Key), "payload", readable(m.Payload)}
+	if m.ID != "" {
+		facts = append(facts, "id", m.ID)
+	}
 	p.facts(append(facts, attributeFacts(m)...)...)
 	return nil
 }

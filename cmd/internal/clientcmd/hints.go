@@ -116,7 +116,7 @@ func missingHint(message string) string {
 // only as an error's subject, or where a conflicting creation lists the existing values.
 var flagOfField = map[string]string{
 	"retention_time": "--retention", "local_retention_time": "--local-retention",
-	"retention_bytes": "--retention-bytes", "max_message_bytes": "--max-message-bytes",
+	"retention_bytes": "--retention-bytes", "max_message_bytes": "--max-message-bytes", "id_window": "--id-window",
 	"key_ordered": "--key-ordered", "ack_deadline": "--ack-deadline", "session_timeout": "--session-timeout",
 	"max_delivery_attempts": "--max-attempts", "dead_letter_topic": "--dead-letter-topic",
 	"min_backoff": "--min-backoff", "max_backoff": "--max-backoff", "expire_when_unused_in": "--expire",

@@ -22,6 +22,7 @@ type pubCmd struct {
 	Format       string            `help:"${input_format_help}" enum:"lines,raw,binary,jsonl" default:"lines" env:"-"`
 	KeySeparator string            `help:"${key_separator_help}" placeholder:"TEXT" xor:"key"`
 	Key          string            `help:"Key for every message that has none." xor:"key"`
+	ID           string            `help:"${pub_id_help}" env:"-"`
 	Tombstone    bool              `help:"${tombstone_help}" env:"-"`
 	Partition    *uint32           `help:"Publish to this partition, regardless of the key." placeholder:"N" env:"-"`
 	Attribute    map[string]string `help:"${attribute_help}" placeholder:"NAME=VALUE"`
@@ -59,6 +60,9 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		return errors.New("--tombstone takes either --key or an input of keys, without --key-separator; " +
 			`in --format jsonl, write "tombstone":true`)
 	}
+	if c.ID != "" && c.Format == "jsonl" {
+		return errors.New(`--id cannot be combined with --format jsonl; write "id" in each line`)
+	}
 	c.lines = &lineLedger{}
 	err := c.with(ctx, std, func(ctx context.Context, cl *client.Client, p *printer) error {
 		if err := c.partitionIsThere(ctx, cl); err != nil {
@@ -95,7 +99,7 @@ func (c *pubCmd) Run(ctx context.Context, std *cli.Stdio) error {
 		if p.json {
 			return nil
 		}
-		return p.value(nil, "published %s to %s", cli.Count(t.stored(), "message"), c.Topic)
+		return p.value(nil, "published %s to %s%s", cli.Count(t.stored(), "message"), c.Topic, t.duplicateNote())
 	})
 	return c.lines.finish(err)
 }
@@ -117,18 +121,22 @@ func (c *pubCmd) partitionIsThere(ctx context.Context, cl *client.Client) error 
 
 // tally counts what was stored and keeps the first error.
 type tally struct {
-	p      *printer
-	window *readAhead
-	mu     sync.Mutex
-	count  int
-	err    error
+	p          *printer
+	window     *readAhead
+	mu         sync.Mutex
+	count      int
+	duplicates int // among the messages with an ID
+	err        error
 }
 
-func (t *tally) note(r client.Result, err error) {
+func (t *tally) note(r client.Result, err error, hasID bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {
 		t.count++
+		if hasID && r.Duplicate {
+			t.duplicates++
+		}
 		if t.p.json {
 			err = t.p.value(published{r.Partition, r.Offset, r.Duplicate}, "")
 		}
@@ -136,6 +144,15 @@ func (t *tally) note(r client.Result, err error) {
 	if t.err == nil {
 		t.err = err
 	}
+}
+
+func (t *tally) duplicateNote() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.duplicates == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d already stored under the same ID)", t.duplicates)
 }
 
 // first is the first error.
@@ -173,7 +190,7 @@ func (c *pubCmd) publishLines(ctx context.Context, in io.Reader, producer *clien
 			if err == nil {
 				c.lines.stored(m.line)
 			}
-			t.note(r, err)
+			t.note(r, err, m.ID != "")
 			t.window.release(size, time.Since(began))
 		}
 		if t.first() != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/cmd/internal/cli"
+	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -80,6 +81,9 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(inputMessage) error) error
 	if c.Tombstone {
 		emit = asTombstones(emit)
 	}
+	if c.ID != "" {
+		emit = onlyOne(emit)
+	}
 	switch c.Format {
 	case "binary":
 		payload, err := io.ReadAll(io.LimitReader(in, int64(c.maxBytes)+1))
@@ -111,6 +115,18 @@ func (c *pubCmd) readMessages(in io.Reader, emit func(inputMessage) error) error
 		return fmt.Errorf("%w (--format raw and --format binary publish bytes unchanged)", err)
 	}
 	return err
+}
+
+// onlyOne refuses a second message, which would be dropped for having the ID of the first.
+func onlyOne(emit func(inputMessage) error) func(inputMessage) error {
+	isFirst := true
+	return func(m inputMessage) error {
+		if !isFirst {
+			return errors.New(`--id is for one message; for several, use --format jsonl with an "id" in each line`)
+		}
+		isFirst = false
+		return emit(m)
+	}
 }
 
 // asTombstones takes each payload as a key to delete.
@@ -204,7 +220,7 @@ func (c *pubCmd) eachTextLine(in io.Reader, limit int, do func(number int, line 
 
 // newMessage returns a message with the key, attributes and partition of the flags.
 func (c *pubCmd) newMessage(line int, payload []byte) inputMessage {
-	m := &client.Message{Key: []byte(c.Key), Payload: payload, Attributes: c.Attribute}
+	m := &client.Message{Key: []byte(c.Key), Payload: payload, Attributes: c.Attribute, ID: c.ID}
 	return inputMessage{Message: m, partition: c.Partition, line: line}
 }
 
@@ -266,6 +282,15 @@ func (c *pubCmd) parseJSON(number int, line []byte) (inputMessage, error) {
 		m.Attributes = map[string]string{}
 		maps.Copy(m.Attributes, c.Attribute)
 		maps.Copy(m.Attributes, l.Attributes)
+	}
+	// A line with an offset describes a stored message. Its topic can hold an ID twice, and the copy must lose neither.
+	if isCopy := l.Offset != nil; isCopy && l.ID != "" {
+		attributes := map[string]string{}
+		maps.Copy(attributes, m.Attributes)
+		attributes[batch.IDAttribute] = l.ID
+		m.Attributes = attributes
+	} else {
+		m.ID = l.ID
 	}
 	if err := c.checkTopic(l.Topic); err != nil {
 		return none, err

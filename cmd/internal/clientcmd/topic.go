@@ -39,6 +39,7 @@ type topicCreateCmd struct {
 	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  cli.ByteSize   `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes messageSize    `help:"${largest_help}" placeholder:"SIZE"`
+	IDWindow        *time.Duration `help:"${id_window_help}"`
 	Owner           string         `help:"Contact for this topic (free text)."`
 	cleanupFlags
 }
@@ -58,7 +59,7 @@ func (c *topicCreateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 	resp, err := cl.CreateTopic(ctx, &tapedeckv1.CreateTopicRequest{
 		Name: c.Name, Partitions: partitions, Replicas: replicas, RetentionTime: given(c.Retention),
 		RetentionBytes: uint64(c.RetentionBytes), MaxMessageBytes: uint32(c.MaxMessageBytes), Owner: c.Owner,
-		LocalRetentionTime: given(c.LocalRetention), Cleanup: c.request(),
+		LocalRetentionTime: given(c.LocalRetention), Cleanup: c.request(), IdWindow: given(c.IDWindow),
 	})
 	if err != nil {
 		return err
@@ -150,6 +151,9 @@ func describeTopic(p *printer, t *tapedeckv1.GetTopicResponse) error {
 	}
 	facts = append(facts, "replicas", t.GetReplicas(), "durability", durability, "racks", rackSurvival(d),
 		"key hash", keyHashName(t.GetKeyHash()), "labels", labelText(t.GetLabels()))
+	if t.GetAcceptsIds() {
+		facts = append(facts, "id window", exactDuration(t.GetIdWindow()))
+	}
 	if t.GetLogAppendTime() {
 		facts = append(facts, "timestamps", "LogAppendTime: Kafka clients and seeks by event time use the append time")
 	}
@@ -251,6 +255,7 @@ type topicUpdateCmd struct {
 	LocalRetention  *time.Duration `help:"${local_retention_help}" forever:""`
 	RetentionBytes  *cli.ByteSize  `help:"Size limit per partition, such as 10GiB (0: no limit)." placeholder:"SIZE"`
 	MaxMessageBytes *messageSize   `help:"${largest_help}" placeholder:"SIZE"`
+	IDWindow        *time.Duration `help:"${id_window_help}"`
 	Force           bool           `help:"${force_update_help}" env:"-" confirms:""`
 	cleanupFlags
 }
@@ -265,9 +270,10 @@ func (c *topicUpdateCmd) run(ctx context.Context, cl *client.Client, p *printer)
 		return err
 	}
 	req.RetentionTime, req.LocalRetentionTime = given(c.Retention), given(c.LocalRetention)
+	req.IdWindow = given(c.IDWindow)
 	if len(c.requested) == 0 {
 		return errors.New("nothing changed: pass --partitions, --retention, --local-retention, " +
-			"--replicas, --retention-bytes, --max-message-bytes or a compaction setting such as --cleanup")
+			"--replicas, --retention-bytes, --max-message-bytes, --id-window or a compaction setting such as --cleanup")
 	}
 	err := c.apply(p.std, p, "topic "+c.Name,
 		func() ([]setting, error) { return topicSettings(ctx, cl, c.Name) },

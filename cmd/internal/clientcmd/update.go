@@ -109,6 +109,7 @@ func topicSettings(ctx context.Context, cl *client.Client, name string) ([]setti
 		{"local-retention", local},
 		{"retention-bytes", orNone(t.GetRetentionBytes(), exactSize)},
 		{"max-message-bytes", exactSize(uint64(cmp.Or(t.GetMaxMessageBytes(), model.MaxMessageBytes)))},
+		{"id-window", exactDuration(t.GetIdWindow())},
 	}, cleanupSettings(cleanupOf(t.GetCleanup()))...), err
 }
 

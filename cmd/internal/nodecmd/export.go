@@ -278,7 +278,11 @@ func (e *exporter) exportPartition(ctx context.Context, t *model.Topic, number u
 func clientMessage(m *batch.Message) *client.Message {
 	out := &client.Message{Key: m.Key, Payload: m.Payload, Attributes: map[string]string{}, Tombstone: m.IsTombstone()}
 	for _, a := range m.Attributes {
-		out.Attributes[a.Name] = a.Value
+		if a.IsID() {
+			out.ID = a.Value
+		} else {
+			out.Attributes[a.Name] = a.Value
+		}
 	}
 	if m.EventTime != 0 {
 		out.EventTime = time.Unix(0, int64(m.EventTime))

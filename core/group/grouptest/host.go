@@ -297,6 +297,9 @@ func (h *Host) Propose(data []byte) bool {
 	return true
 }
 
+// ProposePair implements group.Host.
+func (h *Host) ProposePair(first, second []byte) bool { return h.Propose(first) && h.Propose(second) }
+
 // Reply implements group.Host. A second reply panics: it hides a mistake.
 func (h *Host) Reply(ref group.Ref, resp call.Response, err *model.Error) {
 	if resp == nil && err == nil {

@@ -35,7 +35,11 @@ func MessageID(m *batch.Message) uint64 {
 }
 
 func (r *Recorder) published(m *batch.Message) checker.Published {
-	return checker.Published{Key: string(m.Key), Payload: MessageID(m), Tag: r.Cluster.Tag(m), Tombstone: m.IsTombstone()}
+	p := checker.Published{Key: string(m.Key), Payload: MessageID(m), Tag: r.Cluster.Tag(m), Tombstone: m.IsTombstone()}
+	if m.IsDeduplicated() {
+		p.ID = m.ID()
+	}
+	return p
 }
 
 // Invoke notes a call and returns what notes its answer. partitions is the
@@ -96,8 +100,11 @@ func (r *Recorder) Invoke(client checker.ClientID, c call.Client, partitions uin
 		switch t := c.Request.(type) {
 		case *call.CreateTopic:
 			return r.create(client, checker.Create{Topic: t.Name, Partitions: t.Partitions, Kept: r.Cluster.MinRetention(t),
-				Compacted: r.Cluster.Compacts(t.Name)})
+				Compacted: r.Cluster.Compacts(t.Name), IDWindow: checker.Moment(t.Settings.IDWindow)})
 		case *call.UpdateTopic:
+			if t.Settings.IDWindow != 0 {
+				r.shortenIDWindow(t.Name, t.Settings.IDWindow)
+			}
 			if r.Cluster.RetentionIsFixed() && (t.Settings.RetentionTime != 0 || t.Settings.RetentionBytes != 0) {
 				return r.create(client, checker.Create{Topic: t.Name})
 			}
@@ -130,6 +137,7 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 	}
 	var parts []part
 	hash, isFixed := r.Cluster.KeyHash(c.Topic)
+	isSingly := hasIDs(c.Messages)
 	for i := range c.Messages {
 		m := &c.Messages[i]
 		p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: c.Producer, Epoch: c.Epoch,
@@ -137,12 +145,14 @@ func (r *Recorder) publish(client checker.ClientID, c *call.Publish, partitions 
 			Messages: []checker.Published{r.published(m)}}
 		switch {
 		case c.HasPartition:
-		case len(m.Key) > 0 && isFixed:
-			p.Partition = batch.PartitionFor(m.Key, partitions, hash)
+		case len(m.PlacementKey()) > 0 && isFixed:
+			p.Partition = batch.PartitionFor(m.PlacementKey(), partitions, hash)
 		default:
 			p.AnyPartition = true
 		}
-		if c.Producer != 0 && i > 0 { // one partition by contract: one op
+		if c.Producer != 0 && isSingly {
+			p.Sequence += model.Sequence(i)
+		} else if c.Producer != 0 && i > 0 { // one partition by contract: one op
 			op := &r.History.Ops[parts[0].op]
 			op.Publish.Messages = append(op.Publish.Messages, p.Messages...)
 			continue
@@ -173,7 +183,11 @@ func (r *Recorder) publishBatch(client checker.ClientID, c *call.PublishBatch) R
 	p := checker.Publish{Topic: c.Topic, Partition: c.Partition, Producer: v.Producer(), Epoch: v.Epoch(),
 		Sequence: v.Sequence()}
 	msgs, _ := r.Cluster.Decode(v)
+	if c.Deduplicate {
+		return r.publishSingly(client, &p, msgs)
+	}
 	for i := range msgs {
+		msgs[i].IsCopy = true
 		p.Messages = append(p.Messages, r.published(&msgs[i]))
 	}
 	i := r.begin(client, checker.Op{Publish: &p})

@@ -47,6 +47,7 @@ func (o *Options) featureTable() []feature {
 		{"push", load.Push > 0},
 		{"pubsub", load.PubSub > 0},
 		{"scheduling", load.Schedulers > 0},
+		{"message-ids", load.IDs > 0},
 		{"compaction", load.Compact > 0},
 		{"redrive", load.Redrive > 0},
 		{"lookups", load.Lookups > 0},

@@ -94,7 +94,8 @@ func (o *Options) limitKnobs() []Knob {
 		numberKnob("straight_bytes", &l.StraightBytes), numberKnob("step_bytes", &l.StepBytes),
 		numberKnob("compaction_keys", &l.CompactionKeys), numberKnob("compaction_rate", &l.CompactionRate),
 		numberKnob("schedule_bytes", &l.ScheduleBytes), numberKnob("transfer_bytes", &l.TransferBytes),
-		numberKnob("background_reads", &l.BackgroundReads), numberKnob("scrub_bytes", &l.ScrubBytes)}
+		numberKnob("background_reads", &l.BackgroundReads), numberKnob("scrub_bytes", &l.ScrubBytes),
+		numberKnob("max_ids", &l.MaxIDs), numberKnob("node_ids", &l.NodeIDs)}
 }
 
 func (o *Options) networkKnobs() []Knob {
@@ -129,6 +130,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("progress", &l.Progress), numberKnob("prefetch", &l.Prefetch), numberKnob("pauses", &l.Pauses),
 		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group), numberKnob("schedulers", &l.Schedulers),
 		numberKnob("group_protocol", &l.GroupProtocol),
+		numberKnob("ids", &l.IDs), durationKnob("id_window", &l.IDWindow),
 		numberKnob("share", &l.Share), numberKnob("share_kind", &l.ShareKind),
 		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive), numberKnob("secured", &l.Secured),
 		numberKnob("lookups", &l.Lookups), numberKnob("tail", &l.Tail), numberKnob("pubsub", &l.PubSub),

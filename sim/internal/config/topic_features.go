@@ -94,6 +94,19 @@ func drawWithStore(s *random.Stream, o *Options) {
 	}
 }
 
+func drawIDs(s *random.Stream, o *Options) {
+	l := &o.Load
+	if l.Producers+l.Plain == 0 || s.IntN(3) > 0 {
+		return
+	}
+	l.IDs = random.Pick(s, 30, 70, 100)
+	l.IDWindow = random.Pick(s, 0, time.Second, time.Second, 8*time.Second)
+	// Publishers wait at a limit until IDs expire, which needs a short window and clocks that allow it.
+	if l.IDWindow == time.Second && o.SupportsClocks() && o.Operator.Upgrade.From == 0 {
+		o.Limits.MaxIDs = random.Pick(s, 0, 20)
+	}
+}
+
 func drawScheduling(s *random.Stream, o *Options) {
 	l := &o.Limits
 	o.Load.Schedulers = random.Pick(s, 1, 1, 2)

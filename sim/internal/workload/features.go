@@ -8,12 +8,13 @@ import (
 
 // featureProbes has, for the features that a run can draw and then fail to use, a probe that shows their use.
 var featureProbes = map[string]string{
-	"scheduling": probeScheduledReleased,
-	"compaction": probeCompactedGap,
-	"redrive":    probeRedriven,
-	"kafka":      probeKafkaAcknowledged,
-	"tail":       probeTailMessage,
-	"lookups":    world.ProbeLookupChecked,
+	"scheduling":  probeScheduledReleased,
+	"compaction":  probeCompactedGap,
+	"redrive":     probeRedriven,
+	"message-ids": probeRepeatDropped,
+	"kafka":       probeKafkaAcknowledged,
+	"tail":        probeTailMessage,
+	"lookups":     world.ProbeLookupChecked,
 
 	"share-groups": probeShareAccepted,
 }

@@ -21,6 +21,7 @@ type producer struct {
 	sent    int
 	keys    []string // of what was sent
 	ids     []uint64 // likewise; see history.MessageID
+	hasID   []bool   // likewise
 	orders  map[line]order
 	failed  []string // outcomes that were errors although nothing need fail
 	// notStored has the numbers of the messages that were reported as certainly failed, by their IDs.
@@ -57,9 +58,12 @@ func (p *producer) work(every time.Duration) {
 		for range random.Pick(p.rand, 1, 1, 1, 4) {
 			p.sent++
 			m := p.run.message(p.Client, p.topic, p.sent)
+			p.run.drawID(p.topic, &m)
+			p.hasID = append(p.hasID, m.ID() != "")
 			p.keys = append(p.keys, string(m.Key))
 			p.ids = append(p.ids, world.MessageID(&m))
-			if err := p.session.Add(p.now(), m, uint64(p.sent)); err != nil && err.Reason != model.ReasonThrottled {
+			err := p.session.Add(p.now(), m, uint64(p.sent))
+			if err != nil && err.Reason != model.ReasonThrottled && !p.run.isRefusalOfID(m.ID() != "", err) {
 				p.failed = append(p.failed, err.Error())
 			}
 		}
@@ -75,13 +79,17 @@ func (p *producer) outcomes() {
 		if o.Err != nil && !o.Maybe {
 			p.notStored[p.ids[o.Token-1]] = o.Token
 		}
-		switch {
+		switch hasID := p.hasID[o.Token-1]; {
+		case o.Err == nil && hasID && o.Duplicate: // its offset may be that of an older message
+			p.run.acked++
+			p.run.probe(probeRepeatDropped)
 		case o.Err == nil:
 			p.run.acked++
 			p.published(&o)
 			if o.Duplicate {
 				p.run.probe("retry deduplicated")
 			}
+		case p.run.isRefusalOfID(hasID, o.Err):
 		case o.Err.Code != model.DeadlineExceeded && o.Err.Reason != model.ReasonUnknownOutcome:
 			p.failed = append(p.failed, fmt.Sprintf("message %d: %v", o.Token, o.Err))
 		default:
@@ -130,7 +138,7 @@ func (r *Runner) message(c *Client, topic string, number int) batch.Message {
 	return m
 }
 
-// startPlain publishes by hand and without an id, through the gateway's split.
+// startPlain publishes by hand and without a producer, through the gateway's split.
 func (r *Runner) startPlain(topic string, number int, every time.Duration) {
 	c := r.NewClient(fmt.Sprintf("plain%d.%s", number, topic))
 	sent := 0
@@ -143,7 +151,9 @@ func (r *Runner) startPlain(topic string, number int, every time.Duration) {
 			q := &call.Publish{Topic: topic}
 			for range random.Pick(c.rand, 1, 1, 3) {
 				sent++
-				q.Messages = append(q.Messages, r.message(c, topic, sent))
+				m := r.message(c, topic, sent)
+				r.drawID(topic, &m)
+				q.Messages = append(q.Messages, m)
 			}
 			c.Ask(q, 3*time.Second, func(call.ClientResult, *model.Error) {})
 			work()

@@ -88,6 +88,7 @@ type Runner struct {
 	group      *groupLoad                // nil without a consumer group
 	share      *shareLoad                // nil without a share group
 	scheduling *scheduleLoad             // nil without scheduled messages
+	ids        *idLoad                   // nil without message IDs
 	compaction *compactionLoad           // nil without compaction
 	redriving  *redriveLoad              // nil without redrives
 	security   *security                 // nil without a policy for the clients
@@ -361,6 +362,7 @@ func (r *Runner) startLoad() {
 	r.startLookups()
 	r.startInvalid()
 	r.startPauses()
+	r.startIDs()
 	if l.Secured > 0 {
 		r.startLister()
 	}

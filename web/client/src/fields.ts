@@ -23,6 +23,7 @@ const synonyms: [names: RegExp, ...fields: string[]][] = [
   [/^retentionsize$/, "retentionBytes"],
   [/^localretention$/, "localRetentionTime"],
   [/^maxmessagesize$/, "maxMessageBytes"],
+  [/^(dedup(e|lication)?|duplicate)window$/, "idWindow"],
   [/^(numpartitions|partitioncount)$/, "partitions"],
   [/^(replication(factor)?|numreplicas)$/, "replicas"],
   [/^(compact(ed|ion)?|cleanuppolicy)$/, "cleanup", "policy"],

@@ -1,8 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
 import { MessageSchema, type FetchedMessage, type Message as WireMessage, type PulledMessage } from "./api.js";
 import { describe, flag, integer, kindOf, mustBe, record, timestamp } from "./check.js";
-import { invalid } from "./errors.js";
+import { invalid, TapedeckError } from "./errors.js";
 import { checkFields } from "./fields.js";
 
 const encoder = new TextEncoder();
@@ -13,6 +14,12 @@ type Bytes = string | ArrayBufferView | ArrayBufferLike;
 
 /** A message to publish. `json` is encoded with `JSON.stringify`, and refused if that would lose a part of it. */
 export type OutgoingMessage = {
+  /**
+   * A message whose ID was stored within the topic's ID window is not stored again, and gets the first one's result.
+   * A repeat must have the same key. Without one, the ID selects the partition. A received message that is published
+   * again with its ID unchanged is a copy, and is always stored.
+   */
+  id?: string | undefined;
   /** Messages with the same key go to the same partition, in order. */
   key?: Bytes;
   attributes?: Record<string, string>;
@@ -23,7 +30,11 @@ export type OutgoingMessage = {
   tombstone?: boolean;
 } & ({ payload?: Bytes; json?: never } | { json: unknown; payload?: never });
 
-const messageFields = ["key", "payload", "json", "attributes", "eventTime", "partition", "tombstone"];
+const idAttribute = "tapedeck.id";
+/** Holds the ID with which a message was received. It survives a copy such as `{ ...message }`. */
+const receivedId = Symbol("receivedId");
+
+const messageFields = ["id", "key", "payload", "json", "attributes", "eventTime", "partition", "tombstone"];
 /** The copy of a received message also has these fields, which do not apply to a new one. */
 const messageShape = { owner: "a message", fields: [...messageFields, "offset", "appendTime", "attempt"] };
 
@@ -31,6 +42,8 @@ const messageShape = { owner: "a message", fields: [...messageFields, "offset", 
 export class Message {
   readonly #partition: number;
   readonly offset: bigint;
+  /** The ID that the publisher has set. */
+  declare readonly id?: string;
   readonly key: Uint8Array;
   readonly payload: Uint8Array;
   readonly attributes: Record<string, string>;
@@ -42,6 +55,7 @@ export class Message {
   constructor(wire: FetchedMessage | PulledMessage) {
     this.#partition = wire.partition;
     this.offset = wire.offset;
+    if (wire.id) Object.assign(this, { id: wire.id, [receivedId]: wire.id });
     // The decoded fields are views of the whole response, and a subscriber may pass the same ones again.
     this.key = new Uint8Array(wire.key);
     this.payload = new Uint8Array(wire.payload);
@@ -144,6 +158,11 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): Encod
     const extras = attributes["tapedeck.kafka"];
     if (!extras?.startsWith("tombstone")) attributes["tapedeck.kafka"] = extras ? `tombstone,${extras}` : "tombstone";
   }
+  const id = message.id ?? undefined;
+  if (id !== undefined && (typeof id !== "string" || id === "")) throw mustBe("id", "a string that is not empty", id);
+  // The broker stores the ID as this attribute, which counts toward the limits. The attribute alone makes a copy.
+  if (id) attributes[idAttribute] = id;
+  const isCopy = receivedId in message && message[receivedId] === id;
   if (key.length > 32768) throw invalid("key", `has ${key.length} bytes; at most 32768 are allowed`);
   const maxCount = maxBytes > 1 << 20 ? 100 : 64;
   if (Object.keys(attributes).length > maxCount) throw invalid("attributes", `at most ${maxCount} are allowed`);
@@ -162,5 +181,20 @@ export function encodeMessage(message: OutgoingMessage, maxBytes: number): Encod
   const requested = partition === null ? undefined : integer("partition", partition);
   const time = message.eventTime ?? null;
   const eventTime = time === null ? undefined : timestamp("eventTime", time);
-  return { wire: create(MessageSchema, { key, payload, attributes, eventTime }), bytes, requested };
+  if (id && !isCopy) delete attributes[idAttribute];
+  const wire = create(MessageSchema, { id: isCopy ? undefined : id, key, payload, attributes, eventTime });
+  return { wire, bytes, requested };
+}
+
+/** Returns the bytes that select a message's partition. If they are empty, any partition will do. */
+export function placementKey({ key, id }: WireMessage): Uint8Array {
+  return key.length === 0 && id ? encoder.encode(id) : key;
+}
+
+/** The client's own refusal of a message ID. A node of release 0.7.0 would ignore it. */
+export function idsUnsupported(): TapedeckError {
+  return new TapedeckError(
+    Code.FailedPrecondition,
+    "a message ID needs cluster version 8; upgrade all nodes to release 0.8.0 or later, then run: tapedeck cluster upgrade",
+  );
 }

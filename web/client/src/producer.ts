@@ -7,7 +7,7 @@ import type { Connection } from "./connection.js";
 import { canceled, invalid, notSent, TapedeckError, withOutcome } from "./errors.js";
 import { partitionFor } from "./hash.js";
 import { Identities, type Identity } from "./identity.js";
-import { checkSize, encodeMessage, type OutgoingMessage } from "./message.js";
+import { checkSize, encodeMessage, idsUnsupported, placementKey, type OutgoingMessage } from "./message.js";
 import { signalOf, unlessEvent, type ProducerOptions } from "./options.js";
 import { onAbort } from "./signal.js";
 
@@ -15,7 +15,7 @@ import { onAbort } from "./signal.js";
 export interface Published {
   partition: number;
   offset: bigint;
-  /** True if an earlier attempt had stored the message. It is stored only once. */
+  /** True if an earlier attempt, or an earlier message with the same ID, is stored there. There is only one copy. */
   duplicate: boolean;
 }
 
@@ -129,7 +129,8 @@ export class Producer {
     }
     if (monotonicNow() >= this.#refreshAt) void this.#refreshTopic();
     const { wire, bytes, requested } = encodeMessage(message, this.#maxMessageBytes());
-    const partition = this.#route(wire.key, requested);
+    if (wire.id && !this.#topic.acceptsIds) throw idsUnsupported();
+    const partition = this.#route(placementKey(wire), requested);
     const number = ++this.#accepted;
     const deadline = monotonicNow() + this.#options.deliveryTimeoutMs;
     const result = new Promise<Published>((resolve, reject) =>
@@ -258,7 +259,7 @@ export class Producer {
     for (const message of messages) {
       try {
         checkSize(message.bytes, this.#maxMessageBytes());
-        this.#route(message.wire.key, message.requested).queue.push(message);
+        this.#route(placementKey(message.wire), message.requested).queue.push(message);
       } catch (error) {
         message.reject(TapedeckError.from(error));
         this.#release([message]);

@@ -3,7 +3,7 @@ import { Code } from "@connectrpc/connect";
 import { delay, record, timestamp } from "./check.js";
 import type { Connection } from "./connection.js";
 import { invalid, TapedeckError } from "./errors.js";
-import { encodeMessage, type OutgoingMessage } from "./message.js";
+import { encodeMessage, idsUnsupported, type OutgoingMessage } from "./message.js";
 import { randomName } from "./name.js";
 
 /** When a message is due, at most 366 days ahead. A time in the past means now. */
@@ -41,6 +41,7 @@ function encode(scheduled: ScheduledMessage) {
 export class Scheduler {
   readonly #connection: Connection;
   readonly #idle: PooledProducer[] = [];
+  #acceptsIds = false;
 
   constructor(connection: Connection) {
     this.#connection = connection;
@@ -49,6 +50,10 @@ export class Scheduler {
   async schedule(topic: string, scheduled: ScheduledMessage[], signal?: AbortSignal): Promise<string[]> {
     const connection = this.#connection;
     const messages = scheduled.map(encode);
+    if (!this.#acceptsIds && messages.some(({ message }) => message.id)) {
+      this.#acceptsIds = (await connection.admin.getTopic({ topic }, { signal })).acceptsIds;
+      if (!this.#acceptsIds) throw idsUnsupported();
+    }
     const pooled = this.#idle.pop() ?? (await this.#open(signal));
     const sequence = pooled.next.get(topic) ?? 0n;
     const producer = { id: pooled.id, epoch: pooled.epoch, sequence, start: true };

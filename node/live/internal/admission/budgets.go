@@ -90,6 +90,9 @@ func NewBudgets(cfg Resources) Budgets {
 	l.TransferBytes = cmp.Or(l.TransferBytes, int(share(32, model.MaxRequestBytes, int64(most.TransferBytes))))
 	l.BackgroundReads = cmp.Or(l.BackgroundReads, int(share(memoryPerBackgroundRead, 4, int64(most.BackgroundReads))))
 	l.CompactionKeys = cmp.Or(l.CompactionKeys, compactionKeys(share(64, 4<<20, 64<<20)))
+	// A leader needs up to 80 bytes for an ID, so they take at most a thirteenth of the memory.
+	const memoryPerMessageID = 1 << 10
+	l.NodeIDs = cmp.Or(l.NodeIDs, int(max(cfg.Memory, 0)/memoryPerMessageID), most.NodeIDs)
 
 	files := cmp.Or(cfg.OpenFiles, osdisk.DescriptorLimit())
 	// For the journal, locks, the listener, outgoing peer connections, DNS and the Go runtime.

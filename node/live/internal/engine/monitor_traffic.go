@@ -19,7 +19,7 @@ const (
 	rateWindow       = 10 * time.Second
 )
 
-type counters struct{ messages, bytes, readBytes uint64 }
+type counters struct{ messages, bytes, readBytes, repeats uint64 }
 
 type topicTraffic struct {
 	own     *counters // nil while the topic counts as otherTopics
@@ -64,6 +64,7 @@ func (t *traffic) add(before *groupState, g *core.GroupHealth) {
 	c.messages += g.PublishedMessages - before.PublishedMessages
 	c.bytes += published
 	c.readBytes += read
+	c.repeats += g.RepeatedMessages - before.RepeatedMessages
 	if n := g.TransferredMessages - before.TransferredMessages; strings.HasSuffix(g.Topic, model.StagingName("")) {
 		t.released += n
 	} else {

@@ -25,5 +25,6 @@ func reportProducers(to engine.Sink, l *core.Load) {
 	tracked(float64(l.Producers.Fences), "fence")
 	to.Gauge("tapedeck_tracked_producers_max",
 		"Active and idle producers of the node's replica that has the most.")(float64(l.Producers.Fullest))
+	to.Gauge("tapedeck_message_ids", "Message IDs that the node's replicas remember.")(float64(l.MessageIDs))
 	to.Gauge("tapedeck_checkpoint_bytes", "Size of the state in the last checkpoint.")(float64(l.CheckpointBytes))
 }

@@ -68,6 +68,12 @@ func toPublish(req *tapedeckv1.PublishRequest) (*call.Publish, *model.Error) {
 		c.Messages[i] = batch.Message{
 			Key: m.GetKey(), Payload: m.GetPayload(), Attributes: attributes(m.GetAttributes()), EventTime: at,
 		}
+		if id := m.GetId(); id != "" {
+			c.Messages[i].SetID(id)
+		} else {
+			// A consumer that passes the attributes of a message on must not lose its copy.
+			c.Messages[i].IsCopy = c.Messages[i].ID() != ""
+		}
 		if m.GetTombstone() {
 			if len(m.GetPayload()) > 0 {
 				return nil, model.Invalid(fmt.Sprintf("messages[%d].payload", i), "must be empty in a tombstone")
@@ -94,6 +100,7 @@ func toPublishBatch(req *tapedeckv1.PublishBatchRequest) *call.PublishBatch {
 	return &call.PublishBatch{
 		Topic: req.GetTopic(), Partition: model.Partition(req.GetPartition()), Batch: req.GetBatch(), Start: req.GetStart(),
 		NoForward: req.GetNoForward(), TopicID: model.TopicID(req.GetTopicId()), KeyHash: toKeyHash(req.GetKeyHash()),
+		Deduplicate: req.GetDeduplicate(),
 	}
 }
 
@@ -247,7 +254,19 @@ func toCreateTopic(req *tapedeckv1.CreateTopicRequest) (*call.CreateTopic, *mode
 		durationField{"retention_time", req.GetRetentionTime(), &c.Settings.RetentionTime},
 		durationField{"local_retention_time", req.GetLocalRetentionTime(), &c.Settings.LocalRetentionTime},
 	)
+	if err == nil {
+		c.Settings.IDWindow, err = toIDWindow(req.GetIdWindow())
+	}
 	return c, err
+}
+
+// toIDWindow refuses 0, which would count as unset.
+func toIDWindow(d *durationpb.Duration) (time.Duration, *model.Error) {
+	window, err := duration("id_window", d)
+	if d != nil && err == nil && window == 0 {
+		return 0, model.Invalid("id_window", "0s is outside the range 1s to 24h")
+	}
+	return window, err
 }
 
 func toCreateSubscription(req *tapedeckv1.CreateSubscriptionRequest) (*call.CreateSubscriptionCall, *model.Error) {
@@ -331,6 +350,9 @@ func toUpdateTopic(req *tapedeckv1.UpdateTopicRequest) (*call.UpdateTopic, *mode
 		durationField{"retention_time", req.GetRetentionTime(), &s.RetentionTime},
 		durationField{"local_retention_time", req.GetLocalRetentionTime(), &s.LocalRetentionTime},
 	)
+	if err == nil {
+		s.IDWindow, err = toIDWindow(req.GetIdWindow())
+	}
 	return c, err
 }
 

@@ -95,11 +95,21 @@ func eachMessage(s *batch.Slicer, batches []batch.View, from, to model.Offset, f
 			if n := len(messages[i].Attributes); n > 0 {
 				m.attributes = make(map[string]string, n)
 				for _, a := range messages[i].Attributes {
-					m.attributes[text(a.Name)] = text(a.Value)
+					if !a.IsID() {
+						m.attributes[text(a.Name)] = text(a.Value)
+					}
 				}
 			}
 			f(m)
 		}
+	}
+	return nil
+}
+
+// messageID is nil for a message without an ID, so that JSON omits the field.
+func messageID(m *batch.Message) *string {
+	if id := m.ID(); id != "" {
+		return new(text(id))
 	}
 	return nil
 }
@@ -163,6 +173,7 @@ func fetchedMessage(partition uint32, m received) *tapedeckv1.FetchedMessage {
 	return &tapedeckv1.FetchedMessage{
 		Partition: partition, Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
 		Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Tombstone: tombstone(m.Message),
+		Id: messageID(m.Message),
 	}
 }
 
@@ -206,7 +217,7 @@ func (d *Dispatcher) fromPull(form admission.Form, r *call.PullResult) (*tapedec
 			out.Messages = append(out.Messages, &tapedeckv1.PulledMessage{
 				Partition: uint32(p.Partition), Offset: uint64(m.offset), Key: m.Key, Payload: m.Payload,
 				Attributes: m.attributes, EventTime: m.eventTime, AppendTime: m.appendTime, Attempt: attempt,
-				Delivery: r.Delivery, Tombstone: tombstone(m.Message),
+				Delivery: r.Delivery, Tombstone: tombstone(m.Message), Id: messageID(m.Message),
 			})
 		})
 		if err != nil {
@@ -253,7 +264,7 @@ func fromTopic(t *model.Topic) *tapedeckv1.Topic {
 		RetentionTime: span(retention(t)), RetentionBytes: t.Settings.RetentionBytes,
 		LocalRetentionTime: span(t.Settings.LocalRetentionTime), MaxMessageBytes: maxMessageBytes(t),
 		Owner: t.Owner, CreateTime: wall(t.Created), Labels: t.Labels.Map(), ExtendedRetentionTime: extendedRetention(t),
-		Cleanup: fromCleanup(t.Cleanup), KeyHash: fromKeyHash(t.KeyHash),
+		Cleanup: fromCleanup(t.Cleanup), KeyHash: fromKeyHash(t.KeyHash), IdWindow: span(t.IDWindow()),
 	}
 }
 
@@ -288,6 +299,7 @@ func (d *Dispatcher) fromGetTopic(r *call.GetTopicResult) *tapedeckv1.GetTopicRe
 		MaxMessageBytes: t.MaxMessageBytes, Owner: t.Owner, CreateTime: t.CreateTime,
 		MapVersion: r.Topic.MapVersion, Labels: t.Labels, ExtendedRetentionTime: t.ExtendedRetentionTime,
 		DeadLetterSources: r.DeadLetterSources, Cleanup: t.Cleanup, KeyHash: t.KeyHash,
+		IdWindow: t.IdWindow, AcceptsIds: r.AcceptsIDs,
 		Warnings:          slices.Concat(cleanupWarnings(r), partitionWarnings(r.Partitions), scheduledWarnings(r)),
 		UnusedKafkaConfig: kafka.UnusedConfig(&r.Topic).Map(),
 		LogAppendTime:     r.Topic.Settings.TimestampType == model.LogAppendTime,

@@ -32,9 +32,11 @@ func (n pubsub) PublishBatch(
 	if err != nil {
 		return nil, err
 	}
-	return &tapedeckv1.PublishBatchResponse{
-		Base: uint64(r.Base), AppendTime: wall(r.AppendTime), Duplicate: r.Duplicate,
-	}, nil
+	out := &tapedeckv1.PublishBatchResponse{Base: uint64(r.Base), AppendTime: wall(r.AppendTime), Duplicate: r.Duplicate}
+	for _, repeat := range r.Repeats {
+		out.Repeats = append(out.Repeats, &tapedeckv1.RepeatedMessage{Index: repeat.Index, Offset: uint64(repeat.Offset)})
+	}
+	return out, nil
 }
 
 // Fetch implements PubSubService.

@@ -21,7 +21,9 @@ func (s scheduleService) Schedule(
 	return translate(ctx, s.dispatcher, req, toSchedule, func(r *call.ScheduleResult) *tapedeckv1.ScheduleResponse {
 		out := &tapedeckv1.ScheduleResponse{Duplicate: r.Duplicate}
 		for i, id := range r.IDs {
-			out.Results = append(out.Results, &tapedeckv1.ScheduleResult{Id: id, DueTime: wall(r.Times[i])})
+			isRepeat := r.Repeated != nil && r.Repeated[i]
+			out.Results = append(out.Results,
+				&tapedeckv1.ScheduleResult{Id: id, DueTime: wall(r.Times[i]), Duplicate: r.Duplicate || isRepeat})
 		}
 		return out
 	})
@@ -86,9 +88,12 @@ func fromListScheduled(r *call.ListScheduledResult) *tapedeckv1.ListScheduledRes
 	}
 	for _, m := range r.Messages {
 		message := &tapedeckv1.Message{Key: m.Key, Payload: m.Payload, EventTime: wall(m.EventTime),
-			Attributes: make(map[string]string, len(m.Attributes)), Tombstone: tombstone(&m.Message)}
+			Attributes: make(map[string]string, len(m.Attributes)), Tombstone: tombstone(&m.Message),
+			Id: messageID(&m.Message)}
 		for _, a := range m.Attributes {
-			message.Attributes[a.Name] = a.Value
+			if !a.IsID() {
+				message.Attributes[a.Name] = a.Value
+			}
 		}
 		listed := &tapedeckv1.ScheduledMessage{Id: m.ID, Message: message,
 			Due: &tapedeckv1.ScheduledMessage_DueTime{DueTime: wall(m.Due)}}

@@ -196,6 +196,7 @@ export function EditTopic({ topic }: { topic: GetTopicResponse }) {
       text: exactBytes(BigInt(topic.maxMessageBytes)),
       parse: (text: string) => parseCount(String(parseBytes(text))),
     },
+    ...(topic.acceptsIds && { idWindow: period("Message ID window", topic.idWindow, "From 1s to 1d") }),
     partitions: number("Partitions", topic.partitions.length, "Can only increase"),
     replicas: number("Replicas", topic.replicas, "1, 3 or 5"),
     policy: {

@@ -336,6 +336,7 @@ export function MessageView({
               items={{
                 Partition: message.partition,
                 Offset: message.offset,
+                ...(message.id && { ID: <code>{message.id}</code> }),
                 "Payload size": message.tombstone ? "None: a tombstone" : bytes(message.payload.length),
                 Key: <code>{preview(message.key, Infinity) || none}</code>,
                 Appended: time(message.appendTime, true),

@@ -278,6 +278,7 @@ function Settings({ topic }: Props) {
             }),
             "Local retention": duration(topic.tiering?.localRetentionTime),
             "Maximum message size": bytes(topic.maxMessageBytes),
+            ...(topic.acceptsIds && { "Message ID window": duration(topic.idWindow) }),
             ...(topic.logAppendTime && { Timestamps: "Append time, for Kafka clients and seeks by event time" }),
             Owner: topic.owner || none,
             Labels: labels(topic.labels),

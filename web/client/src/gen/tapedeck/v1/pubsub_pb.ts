@@ -20,7 +20,7 @@ import type { Message as Message$1 } from "@bufbuild/protobuf";
  * Describes the file tapedeck/v1/pubsub.proto.
  */
 export const file_tapedeck_v1_pubsub: GenFile = /*@__PURE__*/
-  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIuoBCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIuQBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEEiYKCGtleV9oYXNoGAcgASgOMhQudGFwZWRlY2sudjEuS2V5SGFzaEIMCgpfcGFydGl0aW9uIj4KD1B1Ymxpc2hSZXNwb25zZRIrCgdyZXN1bHRzGAEgAygLMhoudGFwZWRlY2sudjEuUHVibGlzaFJlc3VsdCJoCg1QdWJsaXNoUmVzdWx0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQSEQoJZHVwbGljYXRlGAMgASgIEiEKBWVycm9yGAQgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiowEKE1B1Ymxpc2hCYXRjaFJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg0KBWJhdGNoGAMgASgMEg0KBXN0YXJ0GAQgASgIEhIKCm5vX2ZvcndhcmQYBSABKAgSEAoIdG9waWNfaWQYBiABKAQSJgoIa2V5X2hhc2gYByABKA4yFC50YXBlZGVjay52MS5LZXlIYXNoImgKFFB1Ymxpc2hCYXRjaFJlc3BvbnNlEgwKBGJhc2UYASABKAQSLwoLYXBwZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWR1cGxpY2F0ZRgDIAEoCCLqAQoMRmV0Y2hSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKC3Jhd19iYXRjaGVzGAcgASgIEhIKCm5vX2ZvcndhcmQYCCABKAgSFQoNa2Fma2FfYmF0Y2hlcxgJIAEoCBIWCg5wcml2YXRlX2NvcGllcxgKIAEoCCKnAQoNRmV0Y2hSZXNwb25zZRItCghtZXNzYWdlcxgBIAMoCzIbLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlEhMKC25leHRfb2Zmc2V0GAIgASgEEhYKDmhpZ2hfd2F0ZXJtYXJrGAMgASgEEhEKCWxvZ19zdGFydBgEIAEoBBInCgZyYW5nZXMYBSADKAsyFy50YXBlZGVjay52MS5CYXRjaFJhbmdlIswCCg5GZXRjaGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEgsKA2tleRgDIAEoDBIPCgdwYXlsb2FkGAQgASgMEj8KCmF0dHJpYnV0ZXMYBSADKAsyKy50YXBlZGVjay52MS5GZXRjaGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKCXRvbWJzdG9uZRgIIAEoCEgAiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmUiaQoKQmF0Y2hSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBBILCgNydW4YBCABKAwSDwoHYXR0ZW1wdBgFIAEoDRIQCghkZWxpdmVyeRgGIAEoBCLSAgoLUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFQoNcHVsbF9zZXF1ZW5jZRgEIAEoBBIUCgxtYXhfbWVzc2FnZXMYBSABKA0SEQoJbWF4X2J5dGVzGAYgASgNEicKBHdhaXQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYCCABKAgSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRINCgVhaGVhZBgLIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAwgASgIEi4KDGZsb3dfY29udHJvbBgNIAEoCzIYLnRhcGVkZWNrLnYxLkZsb3dDb250cm9sIjIKC0Zsb3dDb250cm9sEg4KBmJ1ZmZlchgBIAEoDRITCgtjb25jdXJyZW5jeRgCIAEoDSLuAgoMUHVsbFJlc3BvbnNlEg4KBm1lbWJlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEEiwKCG1lc3NhZ2VzGAMgAygLMhoudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZRIqCgdza2lwcGVkGAQgAygLMhkudGFwZWRlY2sudjEuU2tpcHBlZFJhbmdlEicKBnJhbmdlcxgFIAMoCzIXLnRhcGVkZWNrLnYxLkJhdGNoUmFuZ2USFQoNcHVsbF9zZXF1ZW5jZRgGIAEoBBIbCg5uZWFyZXJfYWRkcmVzcxgHIAEoCUgAiAEBEhEKBG1vcmUYCCABKAhIAYgBARIVCghkZWNsaW5lZBgJIAEoCEgCiAEBEjAKDWNvbnRpbnVhdGlvbnMYCiADKAsyGS50YXBlZGVjay52MS5Db250aW51YXRpb25CEQoPX25lYXJlcl9hZGRyZXNzQgcKBV9tb3JlQgsKCV9kZWNsaW5lZCJWCgxDb250aW51YXRpb24SEQoJcGFydGl0aW9uGAEgASgNEg0KBWZlbmNlGAIgASgEEg0KBWFmdGVyGAMgASgEEhUKDW5hY2tfc2VxdWVuY2UYBCABKAQi7QIKDVB1bGxlZE1lc3NhZ2USEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBBIQCghkZWxpdmVyeRgDIAEoBBILCgNrZXkYBCABKAwSDwoHcGF5bG9hZBgFIAEoDBI+CgphdHRyaWJ1dGVzGAYgAygLMioudGFwZWRlY2sudjEuUHVsbGVkTWVzc2FnZS5BdHRyaWJ1dGVzRW50cnkSLgoKZXZlbnRfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLYXBwZW5kX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2F0dGVtcHQYCSABKA0SFgoJdG9tYnN0b25lGAogASgISACIAQEaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDAoKX3RvbWJzdG9uZSI7CgxTa2lwcGVkUmFuZ2USEQoJcGFydGl0aW9uGAEgASgNEgwKBGZyb20YAiABKAQSCgoCdG8YAyABKAQihwIKEVN0cmVhbVB1bGxSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSDgoGc3RhdGljGAMgASgIEhQKDG1heF9tZXNzYWdlcxgEIAEoDRIRCgltYXhfYnl0ZXMYBSABKA0SEwoLcmF3X2JhdGNoZXMYBiABKAgSFQoNbWF4X2luX2ZsaWdodBgHIAEoDRIVCg1wdWxsX3NlcXVlbmNlGAggASgEEisKB3N0YXJ0ZWQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHJhY2sYCiABKAkSFQoNa2Fma2FfYmF0Y2hlcxgLIAEoCCKVAQoKQWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSIwoFdXBfdG8YBCADKAsyFC50YXBlZGVjay52MS5BY2tVcFRvEigKB29mZnNldHMYBSADKAsyFy50YXBlZGVjay52MS5BY2tPZmZzZXRzIjEKB0Fja1VwVG8SEQoJcGFydGl0aW9uGAEgASgNEhMKC25leHRfb2Zmc2V0GAIgASgEIkQKCkFja09mZnNldHMSEQoJcGFydGl0aW9uGAEgASgNEg8KB29mZnNldHMYAiADKAQSEgoKZGVsaXZlcmllcxgDIAMoBCI2CgtBY2tSZXNwb25zZRInCgdyZXN1bHRzGAEgAygLMhYudGFwZWRlY2sudjEuQWNrUmVzdWx0IlEKCUFja1Jlc3VsdBIRCglwYXJ0aXRpb24YASABKA0SDgoGY3Vyc29yGAIgASgEEiEKBWVycm9yGAMgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiSgoQRGVsaXZlcmVkT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBBISCgpkZWxpdmVyaWVzGAMgAygEIuoBCgtOYWNrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEhIKCmdlbmVyYXRpb24YAyABKAQSLgoHb2Zmc2V0cxgEIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSKAoFZGVsYXkYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbmFja19zZXF1ZW5jZRgGIAEoBBINCgVlcnJvchgHIAEoCRIOCgZyZWplY3QYCCABKAgSEQoJdW5zdGFydGVkGAkgASgIIg4KDE5hY2tSZXNwb25zZSLXAQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBBIuCgdvZmZzZXRzGAQgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cxIsCglleHRlbnNpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoGcmVwb3J0GAYgASgLMhkudGFwZWRlY2sudjEuTWVtYmVyUmVwb3J0IqcBCgxNZW1iZXJSZXBvcnQSEgoKZ2VuZXJhdGlvbhgBIAEoBBIYChBzdGFsZV9wYXJ0aXRpb25zGAIgAygNEhAKCHJlbGVhc2VkGAMgAygEEicKBWRyYWluGAQgASgLMhgudGFwZWRlY2sudjEuTWVtYmVyRHJhaW4SLgoIaGFuZGxlcnMYBSABKAsyHC50YXBlZGVjay52MS5SdW5uaW5nSGFuZGxlcnMidgoPUnVubmluZ0hhbmRsZXJzEhAKCG1lc3NhZ2VzGAEgASgNEhEKCXBhcnRpdGlvbhgCIAEoDRIOCgZvZmZzZXQYAyABKAQSLgoLcnVubmluZ19mb3IYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ihQEKC01lbWJlckRyYWluEisKB3N0YXJ0ZWQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhcKD2J1c3lfcGFydGl0aW9ucxgCIAMoDRIwCgl1bnN0YXJ0ZWQYAyADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzIkIKE0V4dGVuZExlYXNlUmVzcG9uc2USKwoKYXNzaWdubWVudBgBIAEoCzIXLnRhcGVkZWNrLnYxLkFzc2lnbm1lbnQijQIKCkFzc2lnbm1lbnQSEgoKZ2VuZXJhdGlvbhgBIAEoBBIyCgpwYXJ0aXRpb25zGAIgAygLMh4udGFwZWRlY2sudjEuQXNzaWduZWRQYXJ0aXRpb24SLgoHZXhwaXJlZBgDIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSLAoJdmFsaWRfZm9yGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi4KB3NraXBwZWQYBSADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEg4KBnBhdXNlZBgGIAEoCBIZChFhY2NlcHRzX3Vuc3RhcnRlZBgHIAEoCCJ1ChFBc3NpZ25lZFBhcnRpdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDQoFZmVuY2UYAiABKAQSEAoIaGFuZG92ZXIYAyABKAQSLAoJdGltZV9sZWZ0GAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIrYCCgtTZWVrUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKgoIZWFybGllc3QYAiABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIoCgZsYXRlc3QYAyABKAsyFi5nb29nbGUucHJvdG9idWYuRW1wdHlIABIqCgR0aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEisKB29mZnNldHMYBSABKAsyGC50YXBlZGVjay52MS5TZWVrT2Zmc2V0c0gAEhIKCHNuYXBzaG90GAYgASgJSAASMAoKZXZlbnRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABISCgpwYXJ0aXRpb25zGAcgAygNQggKBnRhcmdldCI3CgtTZWVrT2Zmc2V0cxIoCgdvZmZzZXRzGAEgAygLMhcudGFwZWRlY2sudjEuU2Vla09mZnNldCIvCgpTZWVrT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiTAoMU2Vla1Jlc3BvbnNlEhIKCmdlbmVyYXRpb24YASABKAQSKAoHY3Vyc29ycxgCIAMoCzIXLnRhcGVkZWNrLnYxLlNlZWtDdXJzb3IiQAoYTGVhdmVTdWJzY3JpcHRpb25SZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkiGwoZTGVhdmVTdWJzY3JpcHRpb25SZXNwb25zZSKAAQoTT3BlblByb2R1Y2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWZlbmNlGAIgASgIEg0KBXRvcGljGAMgASgJEhIKCnBhcnRpdGlvbnMYBCADKA0SEQoJYW5vbnltb3VzGAUgASgIEhYKDnJlc2VydmVfZXBvY2hzGAYgASgIIlgKFE9wZW5Qcm9kdWNlclJlc3BvbnNlEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhEKCWFub255bW91cxgDIAEoCBISCgpsYXN0X2Vwb2NoGAQgASgEMrEGCg1QdWJTdWJTZXJ2aWNlEkQKB1B1Ymxpc2gSGy50YXBlZGVjay52MS5QdWJsaXNoUmVxdWVzdBocLnRhcGVkZWNrLnYxLlB1Ymxpc2hSZXNwb25zZRJTCgxQdWJsaXNoQmF0Y2gSIC50YXBlZGVjay52MS5QdWJsaXNoQmF0Y2hSZXF1ZXN0GiEudGFwZWRlY2sudjEuUHVibGlzaEJhdGNoUmVzcG9uc2USPgoFRmV0Y2gSGS50YXBlZGVjay52MS5GZXRjaFJlcXVlc3QaGi50YXBlZGVjay52MS5GZXRjaFJlc3BvbnNlEjsKBFB1bGwSGC50YXBlZGVjay52MS5QdWxsUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlB1bGxSZXNwb25zZRJJCgpTdHJlYW1QdWxsEh4udGFwZWRlY2sudjEuU3RyZWFtUHVsbFJlcXVlc3QaGS50YXBlZGVjay52MS5QdWxsUmVzcG9uc2UwARI4CgNBY2sSFy50YXBlZGVjay52MS5BY2tSZXF1ZXN0GhgudGFwZWRlY2sudjEuQWNrUmVzcG9uc2USOwoETmFjaxIYLnRhcGVkZWNrLnYxLk5hY2tSZXF1ZXN0GhkudGFwZWRlY2sudjEuTmFja1Jlc3BvbnNlElAKC0V4dGVuZExlYXNlEh8udGFwZWRlY2sudjEuRXh0ZW5kTGVhc2VSZXF1ZXN0GiAudGFwZWRlY2sudjEuRXh0ZW5kTGVhc2VSZXNwb25zZRI7CgRTZWVrEhgudGFwZWRlY2sudjEuU2Vla1JlcXVlc3QaGS50YXBlZGVjay52MS5TZWVrUmVzcG9uc2USYgoRTGVhdmVTdWJzY3JpcHRpb24SJS50YXBlZGVjay52MS5MZWF2ZVN1YnNjcmlwdGlvblJlcXVlc3QaJi50YXBlZGVjay52MS5MZWF2ZVN1YnNjcmlwdGlvblJlc3BvbnNlElMKDE9wZW5Qcm9kdWNlchIgLnRhcGVkZWNrLnYxLk9wZW5Qcm9kdWNlclJlcXVlc3QaIS50YXBlZGVjay52MS5PcGVuUHJvZHVjZXJSZXNwb25zZUIDWgEtYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
+  fileDesc("Chh0YXBlZGVjay92MS9wdWJzdWIucHJvdG8SC3RhcGVkZWNrLnYxIoICCgdNZXNzYWdlEgsKA2tleRgBIAEoDBIPCgdwYXlsb2FkGAIgASgMEjgKCmF0dHJpYnV0ZXMYAyADKAsyJC50YXBlZGVjay52MS5NZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCgl0b21ic3RvbmUYBSABKAhIAIgBARIPCgJpZBgGIAEoCUgBiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmVCBQoDX2lkIkYKCFByb2R1Y2VyEgoKAmlkGAEgASgEEg0KBWVwb2NoGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEEg0KBXN0YXJ0GAQgASgIIuQBCg5QdWJsaXNoUmVxdWVzdBINCgV0b3BpYxgBIAEoCRImCghtZXNzYWdlcxgCIAMoCzIULnRhcGVkZWNrLnYxLk1lc3NhZ2USFgoJcGFydGl0aW9uGAMgASgNSACIAQESJwoIcHJvZHVjZXIYBCABKAsyFS50YXBlZGVjay52MS5Qcm9kdWNlchISCgpub19mb3J3YXJkGAUgASgIEhAKCHRvcGljX2lkGAYgASgEEiYKCGtleV9oYXNoGAcgASgOMhQudGFwZWRlY2sudjEuS2V5SGFzaEIMCgpfcGFydGl0aW9uIj4KD1B1Ymxpc2hSZXNwb25zZRIrCgdyZXN1bHRzGAEgAygLMhoudGFwZWRlY2sudjEuUHVibGlzaFJlc3VsdCJoCg1QdWJsaXNoUmVzdWx0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQSEQoJZHVwbGljYXRlGAMgASgIEiEKBWVycm9yGAQgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXMiuAEKE1B1Ymxpc2hCYXRjaFJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg0KBWJhdGNoGAMgASgMEg0KBXN0YXJ0GAQgASgIEhIKCm5vX2ZvcndhcmQYBSABKAgSEAoIdG9waWNfaWQYBiABKAQSJgoIa2V5X2hhc2gYByABKA4yFC50YXBlZGVjay52MS5LZXlIYXNoEhMKC2RlZHVwbGljYXRlGAggASgIIpcBChRQdWJsaXNoQmF0Y2hSZXNwb25zZRIMCgRiYXNlGAEgASgEEi8KC2FwcGVuZF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglkdXBsaWNhdGUYAyABKAgSLQoHcmVwZWF0cxgEIAMoCzIcLnRhcGVkZWNrLnYxLlJlcGVhdGVkTWVzc2FnZSIwCg9SZXBlYXRlZE1lc3NhZ2USDQoFaW5kZXgYASABKA0SDgoGb2Zmc2V0GAIgASgEIuoBCgxGZXRjaFJlcXVlc3QSDQoFdG9waWMYASABKAkSEQoJcGFydGl0aW9uGAIgASgNEg4KBm9mZnNldBgDIAEoBBIUCgxtYXhfbWVzc2FnZXMYBCABKA0SEQoJbWF4X2J5dGVzGAUgASgNEicKBHdhaXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoLcmF3X2JhdGNoZXMYByABKAgSEgoKbm9fZm9yd2FyZBgIIAEoCBIVCg1rYWZrYV9iYXRjaGVzGAkgASgIEhYKDnByaXZhdGVfY29waWVzGAogASgIIqcBCg1GZXRjaFJlc3BvbnNlEi0KCG1lc3NhZ2VzGAEgAygLMhsudGFwZWRlY2sudjEuRmV0Y2hlZE1lc3NhZ2USEwoLbmV4dF9vZmZzZXQYAiABKAQSFgoOaGlnaF93YXRlcm1hcmsYAyABKAQSEQoJbG9nX3N0YXJ0GAQgASgEEicKBnJhbmdlcxgFIAMoCzIXLnRhcGVkZWNrLnYxLkJhdGNoUmFuZ2Ui5AIKDkZldGNoZWRNZXNzYWdlEhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQSCwoDa2V5GAMgASgMEg8KB3BheWxvYWQYBCABKAwSPwoKYXR0cmlidXRlcxgFIAMoCzIrLnRhcGVkZWNrLnYxLkZldGNoZWRNZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgthcHBlbmRfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoJdG9tYnN0b25lGAggASgISACIAQESDwoCaWQYCSABKAlIAYgBARoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIMCgpfdG9tYnN0b25lQgUKA19pZCJpCgpCYXRjaFJhbmdlEhEKCXBhcnRpdGlvbhgBIAEoDRIMCgRmcm9tGAIgASgEEgoKAnRvGAMgASgEEgsKA3J1bhgEIAEoDBIPCgdhdHRlbXB0GAUgASgNEhAKCGRlbGl2ZXJ5GAYgASgEItICCgtQdWxsUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGbWVtYmVyGAIgASgJEg4KBnN0YXRpYxgDIAEoCBIVCg1wdWxsX3NlcXVlbmNlGAQgASgEEhQKDG1heF9tZXNzYWdlcxgFIAEoDRIRCgltYXhfYnl0ZXMYBiABKA0SJwoEd2FpdBgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhITCgtyYXdfYmF0Y2hlcxgIIAEoCBIrCgdzdGFydGVkGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRyYWNrGAogASgJEg0KBWFoZWFkGAsgASgIEhUKDWthZmthX2JhdGNoZXMYDCABKAgSLgoMZmxvd19jb250cm9sGA0gASgLMhgudGFwZWRlY2sudjEuRmxvd0NvbnRyb2wiMgoLRmxvd0NvbnRyb2wSDgoGYnVmZmVyGAEgASgNEhMKC2NvbmN1cnJlbmN5GAIgASgNIu4CCgxQdWxsUmVzcG9uc2USDgoGbWVtYmVyGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQSLAoIbWVzc2FnZXMYAyADKAsyGi50YXBlZGVjay52MS5QdWxsZWRNZXNzYWdlEioKB3NraXBwZWQYBCADKAsyGS50YXBlZGVjay52MS5Ta2lwcGVkUmFuZ2USJwoGcmFuZ2VzGAUgAygLMhcudGFwZWRlY2sudjEuQmF0Y2hSYW5nZRIVCg1wdWxsX3NlcXVlbmNlGAYgASgEEhsKDm5lYXJlcl9hZGRyZXNzGAcgASgJSACIAQESEQoEbW9yZRgIIAEoCEgBiAEBEhUKCGRlY2xpbmVkGAkgASgISAKIAQESMAoNY29udGludWF0aW9ucxgKIAMoCzIZLnRhcGVkZWNrLnYxLkNvbnRpbnVhdGlvbkIRCg9fbmVhcmVyX2FkZHJlc3NCBwoFX21vcmVCCwoJX2RlY2xpbmVkIlYKDENvbnRpbnVhdGlvbhIRCglwYXJ0aXRpb24YASABKA0SDQoFZmVuY2UYAiABKAQSDQoFYWZ0ZXIYAyABKAQSFQoNbmFja19zZXF1ZW5jZRgEIAEoBCKFAwoNUHVsbGVkTWVzc2FnZRIRCglwYXJ0aXRpb24YASABKA0SDgoGb2Zmc2V0GAIgASgEEhAKCGRlbGl2ZXJ5GAMgASgEEgsKA2tleRgEIAEoDBIPCgdwYXlsb2FkGAUgASgMEj4KCmF0dHJpYnV0ZXMYBiADKAsyKi50YXBlZGVjay52MS5QdWxsZWRNZXNzYWdlLkF0dHJpYnV0ZXNFbnRyeRIuCgpldmVudF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgthcHBlbmRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHYXR0ZW1wdBgJIAEoDRIWCgl0b21ic3RvbmUYCiABKAhIAIgBARIPCgJpZBgLIAEoCUgBiAEBGjEKD0F0dHJpYnV0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgwKCl90b21ic3RvbmVCBQoDX2lkIjsKDFNraXBwZWRSYW5nZRIRCglwYXJ0aXRpb24YASABKA0SDAoEZnJvbRgCIAEoBBIKCgJ0bxgDIAEoBCKHAgoRU3RyZWFtUHVsbFJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRIOCgZzdGF0aWMYAyABKAgSFAoMbWF4X21lc3NhZ2VzGAQgASgNEhEKCW1heF9ieXRlcxgFIAEoDRITCgtyYXdfYmF0Y2hlcxgGIAEoCBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhUKDXB1bGxfc2VxdWVuY2UYCCABKAQSKwoHc3RhcnRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEcmFjaxgKIAEoCRIVCg1rYWZrYV9iYXRjaGVzGAsgASgIIpUBCgpBY2tSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBBIjCgV1cF90bxgEIAMoCzIULnRhcGVkZWNrLnYxLkFja1VwVG8SKAoHb2Zmc2V0cxgFIAMoCzIXLnRhcGVkZWNrLnYxLkFja09mZnNldHMiMQoHQWNrVXBUbxIRCglwYXJ0aXRpb24YASABKA0SEwoLbmV4dF9vZmZzZXQYAiABKAQiRAoKQWNrT2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKA0SDwoHb2Zmc2V0cxgCIAMoBBISCgpkZWxpdmVyaWVzGAMgAygEIjYKC0Fja1Jlc3BvbnNlEicKB3Jlc3VsdHMYASADKAsyFi50YXBlZGVjay52MS5BY2tSZXN1bHQiUQoJQWNrUmVzdWx0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZjdXJzb3IYAiABKAQSIQoFZXJyb3IYAyABKAsyEi5nb29nbGUucnBjLlN0YXR1cyJKChBEZWxpdmVyZWRPZmZzZXRzEhEKCXBhcnRpdGlvbhgBIAEoDRIPCgdvZmZzZXRzGAIgAygEEhIKCmRlbGl2ZXJpZXMYAyADKAQi6gEKC05hY2tSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIOCgZtZW1iZXIYAiABKAkSEgoKZ2VuZXJhdGlvbhgDIAEoBBIuCgdvZmZzZXRzGAQgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cxIoCgVkZWxheRgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1uYWNrX3NlcXVlbmNlGAYgASgEEg0KBWVycm9yGAcgASgJEg4KBnJlamVjdBgIIAEoCBIRCgl1bnN0YXJ0ZWQYCSABKAgiDgoMTmFja1Jlc3BvbnNlItcBChJFeHRlbmRMZWFzZVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCRISCgpnZW5lcmF0aW9uGAMgASgEEi4KB29mZnNldHMYBCADKAsyHS50YXBlZGVjay52MS5EZWxpdmVyZWRPZmZzZXRzEiwKCWV4dGVuc2lvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIpCgZyZXBvcnQYBiABKAsyGS50YXBlZGVjay52MS5NZW1iZXJSZXBvcnQipwEKDE1lbWJlclJlcG9ydBISCgpnZW5lcmF0aW9uGAEgASgEEhgKEHN0YWxlX3BhcnRpdGlvbnMYAiADKA0SEAoIcmVsZWFzZWQYAyADKAQSJwoFZHJhaW4YBCABKAsyGC50YXBlZGVjay52MS5NZW1iZXJEcmFpbhIuCghoYW5kbGVycxgFIAEoCzIcLnRhcGVkZWNrLnYxLlJ1bm5pbmdIYW5kbGVycyJ2Cg9SdW5uaW5nSGFuZGxlcnMSEAoIbWVzc2FnZXMYASABKA0SEQoJcGFydGl0aW9uGAIgASgNEg4KBm9mZnNldBgDIAEoBBIuCgtydW5uaW5nX2ZvchgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKFAQoLTWVtYmVyRHJhaW4SKwoHc3RhcnRlZBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoPYnVzeV9wYXJ0aXRpb25zGAIgAygNEjAKCXVuc3RhcnRlZBgDIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMiQgoTRXh0ZW5kTGVhc2VSZXNwb25zZRIrCgphc3NpZ25tZW50GAEgASgLMhcudGFwZWRlY2sudjEuQXNzaWdubWVudCKNAgoKQXNzaWdubWVudBISCgpnZW5lcmF0aW9uGAEgASgEEjIKCnBhcnRpdGlvbnMYAiADKAsyHi50YXBlZGVjay52MS5Bc3NpZ25lZFBhcnRpdGlvbhIuCgdleHBpcmVkGAMgAygLMh0udGFwZWRlY2sudjEuRGVsaXZlcmVkT2Zmc2V0cxIsCgl2YWxpZF9mb3IYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLgoHc2tpcHBlZBgFIAMoCzIdLnRhcGVkZWNrLnYxLkRlbGl2ZXJlZE9mZnNldHMSDgoGcGF1c2VkGAYgASgIEhkKEWFjY2VwdHNfdW5zdGFydGVkGAcgASgIInUKEUFzc2lnbmVkUGFydGl0aW9uEhEKCXBhcnRpdGlvbhgBIAEoDRINCgVmZW5jZRgCIAEoBBIQCghoYW5kb3ZlchgDIAEoBBIsCgl0aW1lX2xlZnQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24itgIKC1NlZWtSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIqCghlYXJsaWVzdBgCIAEoCzIWLmdvb2dsZS5wcm90b2J1Zi5FbXB0eUgAEigKBmxhdGVzdBgDIAEoCzIWLmdvb2dsZS5wcm90b2J1Zi5FbXB0eUgAEioKBHRpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAASKwoHb2Zmc2V0cxgFIAEoCzIYLnRhcGVkZWNrLnYxLlNlZWtPZmZzZXRzSAASEgoIc25hcHNob3QYBiABKAlIABIwCgpldmVudF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAEhIKCnBhcnRpdGlvbnMYByADKA1CCAoGdGFyZ2V0IjcKC1NlZWtPZmZzZXRzEigKB29mZnNldHMYASADKAsyFy50YXBlZGVjay52MS5TZWVrT2Zmc2V0Ii8KClNlZWtPZmZzZXQSEQoJcGFydGl0aW9uGAEgASgNEg4KBm9mZnNldBgCIAEoBCJMCgxTZWVrUmVzcG9uc2USEgoKZ2VuZXJhdGlvbhgBIAEoBBIoCgdjdXJzb3JzGAIgAygLMhcudGFwZWRlY2sudjEuU2Vla0N1cnNvciJAChhMZWF2ZVN1YnNjcmlwdGlvblJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBm1lbWJlchgCIAEoCSIbChlMZWF2ZVN1YnNjcmlwdGlvblJlc3BvbnNlIoABChNPcGVuUHJvZHVjZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZmVuY2UYAiABKAgSDQoFdG9waWMYAyABKAkSEgoKcGFydGl0aW9ucxgEIAMoDRIRCglhbm9ueW1vdXMYBSABKAgSFgoOcmVzZXJ2ZV9lcG9jaHMYBiABKAgiWAoUT3BlblByb2R1Y2VyUmVzcG9uc2USCgoCaWQYASABKAQSDQoFZXBvY2gYAiABKAQSEQoJYW5vbnltb3VzGAMgASgIEhIKCmxhc3RfZXBvY2gYBCABKAQysQYKDVB1YlN1YlNlcnZpY2USRAoHUHVibGlzaBIbLnRhcGVkZWNrLnYxLlB1Ymxpc2hSZXF1ZXN0GhwudGFwZWRlY2sudjEuUHVibGlzaFJlc3BvbnNlElMKDFB1Ymxpc2hCYXRjaBIgLnRhcGVkZWNrLnYxLlB1Ymxpc2hCYXRjaFJlcXVlc3QaIS50YXBlZGVjay52MS5QdWJsaXNoQmF0Y2hSZXNwb25zZRI+CgVGZXRjaBIZLnRhcGVkZWNrLnYxLkZldGNoUmVxdWVzdBoaLnRhcGVkZWNrLnYxLkZldGNoUmVzcG9uc2USOwoEUHVsbBIYLnRhcGVkZWNrLnYxLlB1bGxSZXF1ZXN0GhkudGFwZWRlY2sudjEuUHVsbFJlc3BvbnNlEkkKClN0cmVhbVB1bGwSHi50YXBlZGVjay52MS5TdHJlYW1QdWxsUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlB1bGxSZXNwb25zZTABEjgKA0FjaxIXLnRhcGVkZWNrLnYxLkFja1JlcXVlc3QaGC50YXBlZGVjay52MS5BY2tSZXNwb25zZRI7CgROYWNrEhgudGFwZWRlY2sudjEuTmFja1JlcXVlc3QaGS50YXBlZGVjay52MS5OYWNrUmVzcG9uc2USUAoLRXh0ZW5kTGVhc2USHy50YXBlZGVjay52MS5FeHRlbmRMZWFzZVJlcXVlc3QaIC50YXBlZGVjay52MS5FeHRlbmRMZWFzZVJlc3BvbnNlEjsKBFNlZWsSGC50YXBlZGVjay52MS5TZWVrUmVxdWVzdBoZLnRhcGVkZWNrLnYxLlNlZWtSZXNwb25zZRJiChFMZWF2ZVN1YnNjcmlwdGlvbhIlLnRhcGVkZWNrLnYxLkxlYXZlU3Vic2NyaXB0aW9uUmVxdWVzdBomLnRhcGVkZWNrLnYxLkxlYXZlU3Vic2NyaXB0aW9uUmVzcG9uc2USUwoMT3BlblByb2R1Y2VyEiAudGFwZWRlY2sudjEuT3BlblByb2R1Y2VyUmVxdWVzdBohLnRhcGVkZWNrLnYxLk9wZW5Qcm9kdWNlclJlc3BvbnNlQgNaAS1iBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_empty, file_google_protobuf_timestamp, file_google_rpc_status, file_tapedeck_v1_types]);
 
 /**
  * Message is a message to publish.
@@ -61,6 +61,15 @@ export type Message = Message$1<"tapedeck.v1.Message"> & {
    * @generated from field: optional bool tombstone = 5;
    */
   tombstone?: boolean | undefined;
+
+  /**
+   * Optional. A message whose ID its partition has stored within the topic's id_window is not stored
+   * again. Without a key, the ID selects the partition. It is stored as the attribute tapedeck.id. A copy
+   * that sets that attribute instead shows consumers the ID, and is always stored.
+   *
+   * @generated from field: optional string id = 6;
+   */
+  id?: string | undefined;
 };
 
 /**
@@ -206,7 +215,7 @@ export type PublishResult = Message$1<"tapedeck.v1.PublishResult"> & {
   offset: bigint;
 
   /**
-   * True if an earlier attempt already stored the message.
+   * True if an earlier attempt, or an earlier message with this ID, is stored at this offset.
    *
    * @generated from field: bool duplicate = 3;
    */
@@ -276,6 +285,13 @@ export type PublishBatchRequest = Message$1<"tapedeck.v1.PublishBatchRequest"> &
    * @generated from field: tapedeck.v1.KeyHash key_hash = 7;
    */
   keyHash: KeyHash;
+
+  /**
+   * Treats the attribute tapedeck.id as Message.id. Set it only if GetTopic reports accepts_ids.
+   *
+   * @generated from field: bool deduplicate = 8;
+   */
+  deduplicate: boolean;
 };
 
 /**
@@ -290,7 +306,7 @@ export const PublishBatchRequestSchema: GenMessage<PublishBatchRequest> = /*@__P
  */
 export type PublishBatchResponse = Message$1<"tapedeck.v1.PublishBatchResponse"> & {
   /**
-   * Offset of the first message.
+   * Offset of the first message that is not a repeat. The others follow it without a gap.
    *
    * @generated from field: uint64 base = 1;
    */
@@ -305,6 +321,13 @@ export type PublishBatchResponse = Message$1<"tapedeck.v1.PublishBatchResponse">
    * @generated from field: bool duplicate = 3;
    */
   duplicate: boolean;
+
+  /**
+   * The messages that were not stored because of their IDs, in order.
+   *
+   * @generated from field: repeated tapedeck.v1.RepeatedMessage repeats = 4;
+   */
+  repeats: RepeatedMessage[];
 };
 
 /**
@@ -313,6 +336,34 @@ export type PublishBatchResponse = Message$1<"tapedeck.v1.PublishBatchResponse">
  */
 export const PublishBatchResponseSchema: GenMessage<PublishBatchResponse> = /*@__PURE__*/
   messageDesc(file_tapedeck_v1_pubsub, 6);
+
+/**
+ * A message of a batch whose ID an earlier message has.
+ *
+ * @generated from message tapedeck.v1.RepeatedMessage
+ */
+export type RepeatedMessage = Message$1<"tapedeck.v1.RepeatedMessage"> & {
+  /**
+   * Its position in the batch, from 0.
+   *
+   * @generated from field: uint32 index = 1;
+   */
+  index: number;
+
+  /**
+   * The offset of the earlier message.
+   *
+   * @generated from field: uint64 offset = 2;
+   */
+  offset: bigint;
+};
+
+/**
+ * Describes the message tapedeck.v1.RepeatedMessage.
+ * Use `create(RepeatedMessageSchema)` to create a new message.
+ */
+export const RepeatedMessageSchema: GenMessage<RepeatedMessage> = /*@__PURE__*/
+  messageDesc(file_tapedeck_v1_pubsub, 7);
 
 /**
  * @generated from message tapedeck.v1.FetchRequest
@@ -388,7 +439,7 @@ export type FetchRequest = Message$1<"tapedeck.v1.FetchRequest"> & {
  * Use `create(FetchRequestSchema)` to create a new message.
  */
 export const FetchRequestSchema: GenMessage<FetchRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 7);
+  messageDesc(file_tapedeck_v1_pubsub, 8);
 
 /**
  * @generated from message tapedeck.v1.FetchResponse
@@ -431,7 +482,7 @@ export type FetchResponse = Message$1<"tapedeck.v1.FetchResponse"> & {
  * Use `create(FetchResponseSchema)` to create a new message.
  */
 export const FetchResponseSchema: GenMessage<FetchResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 8);
+  messageDesc(file_tapedeck_v1_pubsub, 9);
 
 /**
  * FetchedMessage is a stored message.
@@ -480,6 +531,13 @@ export type FetchedMessage = Message$1<"tapedeck.v1.FetchedMessage"> & {
    * @generated from field: optional bool tombstone = 8;
    */
   tombstone?: boolean | undefined;
+
+  /**
+   * Absent unless the publisher has set Message.id.
+   *
+   * @generated from field: optional string id = 9;
+   */
+  id?: string | undefined;
 };
 
 /**
@@ -487,7 +545,7 @@ export type FetchedMessage = Message$1<"tapedeck.v1.FetchedMessage"> & {
  * Use `create(FetchedMessageSchema)` to create a new message.
  */
 export const FetchedMessageSchema: GenMessage<FetchedMessage> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 9);
+  messageDesc(file_tapedeck_v1_pubsub, 10);
 
 /**
  * BatchRange holds the batches that contain offsets [from, to) of one partition. The
@@ -538,7 +596,7 @@ export type BatchRange = Message$1<"tapedeck.v1.BatchRange"> & {
  * Use `create(BatchRangeSchema)` to create a new message.
  */
 export const BatchRangeSchema: GenMessage<BatchRange> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 10);
+  messageDesc(file_tapedeck_v1_pubsub, 11);
 
 /**
  * @generated from message tapedeck.v1.PullRequest
@@ -647,7 +705,7 @@ export type PullRequest = Message$1<"tapedeck.v1.PullRequest"> & {
  * Use `create(PullRequestSchema)` to create a new message.
  */
 export const PullRequestSchema: GenMessage<PullRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 11);
+  messageDesc(file_tapedeck_v1_pubsub, 12);
 
 /**
  * FlowControl reserves half of a consumer's buffer, in equal parts, for the partitions that it can
@@ -678,7 +736,7 @@ export type FlowControl = Message$1<"tapedeck.v1.FlowControl"> & {
  * Use `create(FlowControlSchema)` to create a new message.
  */
 export const FlowControlSchema: GenMessage<FlowControl> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 12);
+  messageDesc(file_tapedeck_v1_pubsub, 13);
 
 /**
  * @generated from message tapedeck.v1.PullResponse
@@ -759,7 +817,7 @@ export type PullResponse = Message$1<"tapedeck.v1.PullResponse"> & {
  * Use `create(PullResponseSchema)` to create a new message.
  */
 export const PullResponseSchema: GenMessage<PullResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 13);
+  messageDesc(file_tapedeck_v1_pubsub, 14);
 
 /**
  * Continuation lets a consumer that uses pull_sequence recognize a stale response. If after is
@@ -803,7 +861,7 @@ export type Continuation = Message$1<"tapedeck.v1.Continuation"> & {
  * Use `create(ContinuationSchema)` to create a new message.
  */
 export const ContinuationSchema: GenMessage<Continuation> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 14);
+  messageDesc(file_tapedeck_v1_pubsub, 15);
 
 /**
  * PulledMessage is a message delivered to a member.
@@ -866,6 +924,13 @@ export type PulledMessage = Message$1<"tapedeck.v1.PulledMessage"> & {
    * @generated from field: optional bool tombstone = 10;
    */
   tombstone?: boolean | undefined;
+
+  /**
+   * Absent unless the publisher has set Message.id.
+   *
+   * @generated from field: optional string id = 11;
+   */
+  id?: string | undefined;
 };
 
 /**
@@ -873,7 +938,7 @@ export type PulledMessage = Message$1<"tapedeck.v1.PulledMessage"> & {
  * Use `create(PulledMessageSchema)` to create a new message.
  */
 export const PulledMessageSchema: GenMessage<PulledMessage> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 15);
+  messageDesc(file_tapedeck_v1_pubsub, 16);
 
 /**
  * SkippedRange is [from, to) of one partition.
@@ -902,7 +967,7 @@ export type SkippedRange = Message$1<"tapedeck.v1.SkippedRange"> & {
  * Use `create(SkippedRangeSchema)` to create a new message.
  */
 export const SkippedRangeSchema: GenMessage<SkippedRange> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 16);
+  messageDesc(file_tapedeck_v1_pubsub, 17);
 
 /**
  * @generated from message tapedeck.v1.StreamPullRequest
@@ -983,7 +1048,7 @@ export type StreamPullRequest = Message$1<"tapedeck.v1.StreamPullRequest"> & {
  * Use `create(StreamPullRequestSchema)` to create a new message.
  */
 export const StreamPullRequestSchema: GenMessage<StreamPullRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 17);
+  messageDesc(file_tapedeck_v1_pubsub, 18);
 
 /**
  * @generated from message tapedeck.v1.AckRequest
@@ -1022,7 +1087,7 @@ export type AckRequest = Message$1<"tapedeck.v1.AckRequest"> & {
  * Use `create(AckRequestSchema)` to create a new message.
  */
 export const AckRequestSchema: GenMessage<AckRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 18);
+  messageDesc(file_tapedeck_v1_pubsub, 19);
 
 /**
  * AckUpTo acknowledges all of a partition's messages below next_offset (ordered mode).
@@ -1046,7 +1111,7 @@ export type AckUpTo = Message$1<"tapedeck.v1.AckUpTo"> & {
  * Use `create(AckUpToSchema)` to create a new message.
  */
 export const AckUpToSchema: GenMessage<AckUpTo> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 19);
+  messageDesc(file_tapedeck_v1_pubsub, 20);
 
 /**
  * AckOffsets acknowledges individual messages.
@@ -1080,7 +1145,7 @@ export type AckOffsets = Message$1<"tapedeck.v1.AckOffsets"> & {
  * Use `create(AckOffsetsSchema)` to create a new message.
  */
 export const AckOffsetsSchema: GenMessage<AckOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 20);
+  messageDesc(file_tapedeck_v1_pubsub, 21);
 
 /**
  * @generated from message tapedeck.v1.AckResponse
@@ -1099,7 +1164,7 @@ export type AckResponse = Message$1<"tapedeck.v1.AckResponse"> & {
  * Use `create(AckResponseSchema)` to create a new message.
  */
 export const AckResponseSchema: GenMessage<AckResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 21);
+  messageDesc(file_tapedeck_v1_pubsub, 22);
 
 /**
  * AckResult is one partition's outcome.
@@ -1130,7 +1195,7 @@ export type AckResult = Message$1<"tapedeck.v1.AckResult"> & {
  * Use `create(AckResultSchema)` to create a new message.
  */
 export const AckResultSchema: GenMessage<AckResult> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 22);
+  messageDesc(file_tapedeck_v1_pubsub, 23);
 
 /**
  * DeliveredOffsets identifies delivered messages of one partition.
@@ -1161,7 +1226,7 @@ export type DeliveredOffsets = Message$1<"tapedeck.v1.DeliveredOffsets"> & {
  * Use `create(DeliveredOffsetsSchema)` to create a new message.
  */
 export const DeliveredOffsetsSchema: GenMessage<DeliveredOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 23);
+  messageDesc(file_tapedeck_v1_pubsub, 24);
 
 /**
  * @generated from message tapedeck.v1.NackRequest
@@ -1235,7 +1300,7 @@ export type NackRequest = Message$1<"tapedeck.v1.NackRequest"> & {
  * Use `create(NackRequestSchema)` to create a new message.
  */
 export const NackRequestSchema: GenMessage<NackRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 24);
+  messageDesc(file_tapedeck_v1_pubsub, 25);
 
 /**
  * @generated from message tapedeck.v1.NackResponse
@@ -1248,7 +1313,7 @@ export type NackResponse = Message$1<"tapedeck.v1.NackResponse"> & {
  * Use `create(NackResponseSchema)` to create a new message.
  */
 export const NackResponseSchema: GenMessage<NackResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 25);
+  messageDesc(file_tapedeck_v1_pubsub, 26);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseRequest
@@ -1295,7 +1360,7 @@ export type ExtendLeaseRequest = Message$1<"tapedeck.v1.ExtendLeaseRequest"> & {
  * Use `create(ExtendLeaseRequestSchema)` to create a new message.
  */
 export const ExtendLeaseRequestSchema: GenMessage<ExtendLeaseRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 26);
+  messageDesc(file_tapedeck_v1_pubsub, 27);
 
 /**
  * MemberReport tells the coordinator which handlers it need not wait for.
@@ -1345,7 +1410,7 @@ export type MemberReport = Message$1<"tapedeck.v1.MemberReport"> & {
  * Use `create(MemberReportSchema)` to create a new message.
  */
 export const MemberReportSchema: GenMessage<MemberReport> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 27);
+  messageDesc(file_tapedeck_v1_pubsub, 28);
 
 /**
  * RunningHandlers describes the member's handler call that has been running longest.
@@ -1383,7 +1448,7 @@ export type RunningHandlers = Message$1<"tapedeck.v1.RunningHandlers"> & {
  * Use `create(RunningHandlersSchema)` to create a new message.
  */
 export const RunningHandlersSchema: GenMessage<RunningHandlers> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 28);
+  messageDesc(file_tapedeck_v1_pubsub, 29);
 
 /**
  * MemberDrain passes a stopping member's other work on. The member gets no more messages.
@@ -1420,7 +1485,7 @@ export type MemberDrain = Message$1<"tapedeck.v1.MemberDrain"> & {
  * Use `create(MemberDrainSchema)` to create a new message.
  */
 export const MemberDrainSchema: GenMessage<MemberDrain> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 29);
+  messageDesc(file_tapedeck_v1_pubsub, 30);
 
 /**
  * @generated from message tapedeck.v1.ExtendLeaseResponse
@@ -1439,7 +1504,7 @@ export type ExtendLeaseResponse = Message$1<"tapedeck.v1.ExtendLeaseResponse"> &
  * Use `create(ExtendLeaseResponseSchema)` to create a new message.
  */
 export const ExtendLeaseResponseSchema: GenMessage<ExtendLeaseResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 30);
+  messageDesc(file_tapedeck_v1_pubsub, 31);
 
 /**
  * Assignment says which messages a member may handle.
@@ -1503,7 +1568,7 @@ export type Assignment = Message$1<"tapedeck.v1.Assignment"> & {
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema: GenMessage<Assignment> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 31);
+  messageDesc(file_tapedeck_v1_pubsub, 32);
 
 /**
  * AssignedPartition is one partition of an assignment.
@@ -1544,7 +1609,7 @@ export type AssignedPartition = Message$1<"tapedeck.v1.AssignedPartition"> & {
  * Use `create(AssignedPartitionSchema)` to create a new message.
  */
 export const AssignedPartitionSchema: GenMessage<AssignedPartition> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 32);
+  messageDesc(file_tapedeck_v1_pubsub, 33);
 
 /**
  * @generated from message tapedeck.v1.SeekRequest
@@ -1616,7 +1681,7 @@ export type SeekRequest = Message$1<"tapedeck.v1.SeekRequest"> & {
  * Use `create(SeekRequestSchema)` to create a new message.
  */
 export const SeekRequestSchema: GenMessage<SeekRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 33);
+  messageDesc(file_tapedeck_v1_pubsub, 34);
 
 /**
  * SeekOffsets lists target offsets by partition.
@@ -1635,7 +1700,7 @@ export type SeekOffsets = Message$1<"tapedeck.v1.SeekOffsets"> & {
  * Use `create(SeekOffsetsSchema)` to create a new message.
  */
 export const SeekOffsetsSchema: GenMessage<SeekOffsets> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 34);
+  messageDesc(file_tapedeck_v1_pubsub, 35);
 
 /**
  * SeekOffset is the target offset for one partition.
@@ -1659,7 +1724,7 @@ export type SeekOffset = Message$1<"tapedeck.v1.SeekOffset"> & {
  * Use `create(SeekOffsetSchema)` to create a new message.
  */
 export const SeekOffsetSchema: GenMessage<SeekOffset> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 35);
+  messageDesc(file_tapedeck_v1_pubsub, 36);
 
 /**
  * @generated from message tapedeck.v1.SeekResponse
@@ -1681,7 +1746,7 @@ export type SeekResponse = Message$1<"tapedeck.v1.SeekResponse"> & {
  * Use `create(SeekResponseSchema)` to create a new message.
  */
 export const SeekResponseSchema: GenMessage<SeekResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 36);
+  messageDesc(file_tapedeck_v1_pubsub, 37);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionRequest
@@ -1703,7 +1768,7 @@ export type LeaveSubscriptionRequest = Message$1<"tapedeck.v1.LeaveSubscriptionR
  * Use `create(LeaveSubscriptionRequestSchema)` to create a new message.
  */
 export const LeaveSubscriptionRequestSchema: GenMessage<LeaveSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 37);
+  messageDesc(file_tapedeck_v1_pubsub, 38);
 
 /**
  * @generated from message tapedeck.v1.LeaveSubscriptionResponse
@@ -1716,7 +1781,7 @@ export type LeaveSubscriptionResponse = Message$1<"tapedeck.v1.LeaveSubscription
  * Use `create(LeaveSubscriptionResponseSchema)` to create a new message.
  */
 export const LeaveSubscriptionResponseSchema: GenMessage<LeaveSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 38);
+  messageDesc(file_tapedeck_v1_pubsub, 39);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerRequest
@@ -1769,7 +1834,7 @@ export type OpenProducerRequest = Message$1<"tapedeck.v1.OpenProducerRequest"> &
  * Use `create(OpenProducerRequestSchema)` to create a new message.
  */
 export const OpenProducerRequestSchema: GenMessage<OpenProducerRequest> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 39);
+  messageDesc(file_tapedeck_v1_pubsub, 40);
 
 /**
  * @generated from message tapedeck.v1.OpenProducerResponse
@@ -1805,7 +1870,7 @@ export type OpenProducerResponse = Message$1<"tapedeck.v1.OpenProducerResponse">
  * Use `create(OpenProducerResponseSchema)` to create a new message.
  */
 export const OpenProducerResponseSchema: GenMessage<OpenProducerResponse> = /*@__PURE__*/
-  messageDesc(file_tapedeck_v1_pubsub, 40);
+  messageDesc(file_tapedeck_v1_pubsub, 41);
 
 /**
  * PubSubService publishes, delivers and acknowledges messages. Any node accepts any

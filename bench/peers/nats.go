@@ -125,7 +125,11 @@ func (t *natsTopic) Publish(_ context.Context, m *workload.Message) error {
 	if t.spec.Filter && workload.Matches(m.Sequence) {
 		subject = s.matching
 	}
-	future, err := s.js.PublishAsync(subject, m.Payload)
+	var options []jetstream.PublishOpt
+	if t.spec.IDs {
+		options = append(options, jetstream.WithMsgID(workload.IDOf(m))) // the header Nats-Msg-Id
+	}
+	future, err := s.js.PublishAsync(subject, m.Payload, options...)
 	if err == nil {
 		s.pending <- natsPublish{future, m.Done}
 	}

@@ -109,7 +109,8 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
-		workload.Secured: o.secured, workload.BatchAPI: true, workload.KafkaAPI: o.peers != "",
+		workload.Secured: o.secured, workload.BatchAPI: true, workload.WithoutIDs: true,
+		workload.KafkaAPI:         o.peers != "",
 		workload.BaselineKafkaAPI: o.peers != "" && o.baseline != "",
 		workload.NATSAlways:       nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
 	}

@@ -45,6 +45,7 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 		}
 		add(workload.Tapedeck, self, "driver", transport, o.tapedeck)
 		add(workload.BatchAPI, self, "driver", transport, o.tapedeck)
+		add(workload.WithoutIDs, self, "driver", transport, o.tapedeck)
 		add(workload.Secured, self, "driver", workload.TLS, o.tapedeck)
 		add(workload.Baseline, cmp.Or(o.baselineClient, self), "driver", transport, o.baseline)
 		add(workload.KafkaAPI, o.peers, "driver", "tapedeck", transport, o.tapedeck)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"time"
 
@@ -127,11 +128,13 @@ type topic struct {
 	producers []*client.Producer
 	clients   []*client.Client // of a fleet's producers and consumer
 	slots     []*slot          // filled on first use
+	hasIDs    bool
 }
 
 // slot avoids allocations per message.
 type slot struct {
 	message client.Message
+	id      *string // message.ID
 	done    func(client.Result, error)
 }
 
@@ -141,6 +144,7 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 		return nil, err
 	}
 	t := &topic{tapedeck: b, name: name, spec: s, slots: make([]*slot, s.Window)}
+	t.hasIDs = s.IDs && req.System != workload.WithoutIDs
 	for range s.ProducersPerTopic() {
 		if err := t.addProducer(ctx); err != nil {
 			return nil, errors.Join(err, t.Delete(ctx))
@@ -201,6 +205,12 @@ func (t *topic) Publish(ctx context.Context, m *workload.Message) error {
 	s.message.Key, s.message.Payload = m.Key, m.Payload
 	if t.spec.Filter {
 		s.message.Attributes = filterAttributes[workload.Matches(m.Sequence)]
+	}
+	if t.hasIDs {
+		if s.id == nil { // by name, because the suite also compiles with the client of release 0.7.0
+			s.id = reflect.ValueOf(&s.message).Elem().FieldByName("ID").Addr().Interface().(*string)
+		}
+		*s.id = workload.IDOf(m)
 	}
 	return t.producers[t.spec.ProducerOf(m)].PublishAsync(ctx, &s.message, s.done)
 }

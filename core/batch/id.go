@@ -2,6 +2,7 @@ package batch
 
 import (
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -160,27 +161,48 @@ func Locate(i int, base model.Offset, repeats []Repeat) (offset model.Offset, is
 	return base + model.Offset(i-earlier), false
 }
 
-// Without returns a verified, unstamped batch that lacks the repeats, which must leave a message. It keeps the first
-// sequence. If the batch is compressed and packZstd is not nil, so is the result.
-func (v View) Without(repeats []Repeat, unpack Unpack, packZstd func(dst, raw []byte) []byte) (View, error) {
-	messages, err := v.Messages(unpack)
+// Decompressed returns an uncompressed copy of the batch, with the same stamp.
+func (v View) Decompressed(unpack Unpack) (View, error) {
+	body, err := v.rawBody(unpack)
 	if err != nil {
 		return nil, err
 	}
-	kept := messages[:0]
-	for i := range messages {
+	out := View(slices.Concat(v[:HeaderSize+TableEntry*int(v.Count())], body))
+	le.PutUint16(out[42:], uint16(None))
+	out.seal()
+	return out, nil
+}
+
+// Without returns a copy of an uncompressed batch that lacks the repeats, which must leave a message. It keeps the
+// stamp and the first sequence.
+func (v View) Without(repeats []Repeat) (View, error) {
+	rest, err := v.rawBody(nil)
+	if err != nil {
+		return nil, err
+	}
+	count := int(v.Count()) - len(repeats)
+	out := make(View, HeaderSize+TableEntry*count, len(v))
+	copy(out, v[:HeaderSize])
+	table := out[HeaderSize:]
+	for i := range int(v.Count()) {
+		_, size := v.Entry(i)
 		if len(repeats) > 0 && int(repeats[0].Index) == i {
 			repeats = repeats[1:]
-			continue
+		} else {
+			copy(table, v[HeaderSize+TableEntry*i:][:TableEntry])
+			table = table[TableEntry:]
+			out = append(out, rest[:size]...)
 		}
-		kept = append(kept, messages[i])
+		rest = rest[size:]
 	}
-	o := Options{Producer: v.Producer(), Epoch: v.Epoch(), Sequence: v.Sequence(), MapVersion: v.MapVersion()}
-	if v.Compression() != None && packZstd != nil {
-		o.Compression = Zstd
-		o.Pack = packZstd
-	}
-	out := Encode(kept, o)
-	out.StampWith(0, 0, StampVerified|TimesOf(kept))
-	return out, nil
+	le.PutUint32(out[44:], uint32(count))
+	le.PutUint32(out[76:], uint32(len(out.Body())))
+	out.seal()
+	return out.Clone(), nil // caches count a batch by its length, not its capacity
+}
+
+// seal writes the size and the checksum.
+func (v View) seal() {
+	le.PutUint32(v[36:], uint32(len(v)))
+	le.PutUint32(v[32:], crc32.Checksum(v[36:], castagnoli))
 }

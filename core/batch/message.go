@@ -2,7 +2,6 @@ package batch
 
 import (
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"unicode/utf8"
 
@@ -85,8 +84,7 @@ func Encode(msgs []Message, o Options) View {
 		}
 		v = o.Pack(v, body)
 	}
-	le.PutUint32(v[36:], uint32(len(v)))
-	le.PutUint32(v[32:], crc32.Checksum(v[36:], castagnoli))
+	v.seal()
 	v.Stamp(0, 0)
 	return v
 }

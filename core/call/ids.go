@@ -4,11 +4,15 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/tagged"
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
 
 // MessageIDs is the feature that a publish with an ID needs.
 var MessageIDs = compat.Feature{Name: "a message ID", Since: compat.V8}
+
+// ReasonDecompress refuses an Append that the gateway must send again without compression. No client sees it.
+const ReasonDecompress model.Reason = "DECOMPRESS"
 
 func appendFields() tagged.Fields[any] {
 	ids := from(func(r *Append) *batch.IDList { return &r.IDs })

@@ -33,6 +33,11 @@ func (g *Gateway) findIDs(rq *request, c *call.PublishBatch, t *model.Topic, the
 	var ids batch.IDList
 	var err error
 	v, unpack := batch.View(c.Batch), g.cfg.Unpack
+	// If it has repeats, it is stored without compression.
+	if size, limit := v.ExpandedSize(), model.RequestLimit(maxMessage(t)); size > limit {
+		g.reply(rq, nil, model.Invalid("batch", "has IDs and %d bytes before compression; at most %d are allowed", size, limit))
+		return
+	}
 	g.h.Submit(&work.Job{
 		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
 		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
@@ -45,6 +50,24 @@ func (g *Gateway) findIDs(rq *request, c *call.PublishBatch, t *model.Topic, the
 			} else {
 				g.allowIDs(rq, true, func() { then(ids) })
 			}
+		},
+	})
+}
+
+// decompress passes an uncompressed copy of a verified batch to then.
+func (g *Gateway) decompress(rq *request, t *model.Topic, v batch.View, then func(batch.View)) {
+	var raw batch.View
+	var err error
+	unpack := g.cfg.Unpack
+	g.h.Submit(&work.Job{
+		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
+		Run: func() { raw, err = v.Decompressed(unpack) },
+		Done: func() {
+			if err != nil {
+				g.reply(rq, nil, model.Invalid("batch", "cannot be decoded: %v", err))
+				return
+			}
+			then(raw)
 		},
 	})
 }

@@ -235,16 +235,31 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			return
 		}
 		appendBatch := func(ids batch.IDList) {
-			askFor(g, rq, t.Partitions[c.Partition], &call.Append{Batch: v, Start: c.Start, IDs: ids}, func(a *call.Appended) {
-				g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
-					LogAppendTime: a.LogAppendTime, Repeats: a.Repeats}, nil)
-			})
+			g.appendBatch(rq, t, c.Partition, &call.Append{Batch: v, Start: c.Start, IDs: ids})
 		}
 		g.checkMessageSizes(rq, v, t, func() {
 			g.checkBatchKeys(rq, v, t, func() {
 				g.verify(rq, c, t, func() { g.findIDs(rq, c, t, appendBatch) })
 			})
 		})
+	})
+}
+
+// appendBatch answers a PublishBatch.
+func (g *Gateway) appendBatch(rq *request, t *model.Topic, p model.Partition, req *call.Append) {
+	g.ask(rq, t.Partitions[p], req, 0, func(resp call.Response, err *model.Error) {
+		switch {
+		case err == nil:
+			a := resp.(*call.Appended)
+			g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
+				LogAppendTime: a.LogAppendTime, Repeats: a.Repeats}, nil)
+		case err.Reason == call.ReasonDecompress:
+			g.decompress(rq, t, req.Batch, func(v batch.View) {
+				g.appendBatch(rq, t, p, &call.Append{Batch: v, Start: req.Start, IDs: req.IDs})
+			})
+		default:
+			g.reply(rq, nil, err)
+		}
 	})
 }
 

@@ -119,16 +119,16 @@ func (m *Machine) proposeWithIDs(h group.Host, ref group.Ref, v batch.View, star
 		return m.proposeRepeats(h, ref, v, start, to, ids.repeats)
 	}
 	if len(ids.repeats) > 0 {
-		h.Probe(probe.RepeatsRemoved)
-		var err error
-		v, err = v.Without(ids.repeats, m.cfg.Unpack, m.cfg.Pack)
-		if err != nil {
-			h.Reply(ref, nil, model.Invalid("batch", "cannot be decoded: %v", err))
+		if v.Compression() != batch.None { // decompressing it would hold up the step
+			h.Reply(ref, nil, model.Reasoned(model.FailedPrecondition, call.ReasonDecompress, 0,
+				"the batch has repeated IDs, which cannot be removed while it is compressed"))
 			return false
 		}
-		if len(v) > m.cfg.Limits.MaxBatchBytes { // it was compressed better
-			h.Reply(ref, nil, model.Invalid("batch", "has %d bytes without its repeats; at most %d are allowed",
-				len(v), m.cfg.Limits.MaxBatchBytes))
+		h.Probe(probe.RepeatsRemoved)
+		var err error
+		v, err = v.Without(ids.repeats)
+		if err != nil {
+			h.Reply(ref, nil, model.Invalid("batch", "cannot be decoded: %v", err))
 			return false
 		}
 	}

@@ -148,7 +148,7 @@ func FuzzRestore(f *testing.F) {
 func FuzzCommand(f *testing.F) {
 	for _, c := range []command{
 		{kind: cmdFence, at: 1, producer: 2, epoch: 3},
-		{kind: cmdConfigure, settings: settings{1, time.Hour, 5}},
+		{kind: cmdConfigure, settings: settings{1, time.Hour, 5, 0}},
 		{kind: cmdRoll, offset: 7}, {kind: cmdTrim, at: -1, offset: 1 << 63}, {kind: cmdExpire, at: -5, untrusted: true},
 		{kind: cmdTiered, ref: tier.Ref{End: 2}}, {kind: cmdPage, ref: tier.Ref{Level: 1}}, {kind: cmdEvict, offset: 2},
 		{kind: cmdTrimEvicted, cut: tier.Cut{To: 2}}, {kind: cmdMerge, parts: 2},

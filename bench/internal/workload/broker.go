@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 
@@ -42,6 +43,12 @@ type Subscription interface {
 
 // Message is a slot of the publish window. It is reused after Done.
 type Message = bench.LoadMessage
+
+// IDOf returns an ID that no other message of the topic has.
+func IDOf(m *Message) string {
+	var buffer [32]byte
+	return string(strconv.AppendInt(append(buffer[:0], "order-"...), m.Sequence, 10))
+}
 
 // Request asks a driver for one round. Without a Spec, it deletes the backlogs of earlier rounds.
 type Request struct {

@@ -10,8 +10,9 @@ import (
 // Names of the compared systems.
 const (
 	Tapedeck         = "tapedeck"
-	BatchAPI         = "batch-api" // Tapedeck with PublishBatch and RunBatch
-	KafkaAPI         = "kafka-api" // Tapedeck with Kafka's client
+	BatchAPI         = "batch-api"   // Tapedeck with PublishBatch and RunBatch
+	WithoutIDs       = "without-ids" // Tapedeck, leaving out the IDs of a workload that has them
+	KafkaAPI         = "kafka-api"   // Tapedeck with Kafka's client
 	Baseline         = "baseline"
 	BaselineKafkaAPI = "baseline-kafka-api" // the baseline with Kafka's client
 	Secured          = "secured"            // Tapedeck with TLS, tokens and permissions
@@ -23,7 +24,7 @@ const (
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, BatchAPI, KafkaAPI, Baseline, BaselineKafkaAPI, Secured, Physical,
+var Systems = []string{Tapedeck, BatchAPI, WithoutIDs, KafkaAPI, Baseline, BaselineKafkaAPI, Secured, Physical,
 	KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
 
 // Transports, as arguments of drivers.
@@ -67,6 +68,7 @@ type Spec struct {
 	JSON         bool    `json:"json,omitempty"`    // payloads are JSON events instead of random bytes
 	Codec        string  `json:"codec,omitempty"`   // compression of Kafka's client: lz4 or zstd
 	TLS          bool    `json:"tls,omitempty"`     // runs on separate clusters that use TLS
+	IDs          bool    `json:"ids,omitempty"`     // each message has a unique ID, by which the broker deduplicates
 
 	Topics    int           `json:"topics,omitempty"`
 	Producers int           `json:"producers,omitempty"` // of all topics, each with a client of its own
@@ -109,10 +111,13 @@ func (s *Spec) SingleRequest() bool {
 
 // Supports reports whether the system can run the workload.
 func (s *Spec) Supports(system string) bool {
+	if s.IDs {
+		return slices.Contains(withIDs, system)
+	}
 	switch system {
 	case Tapedeck, Baseline:
 		return s.Codec == ""
-	case Physical, BatchAPI:
+	case Physical, BatchAPI, WithoutIDs:
 		return slices.Contains(s.Systems, system)
 	case KafkaAPI:
 		return s.Supports(KafkaDefault)
@@ -142,6 +147,7 @@ var (
 	defaults            = []string{Tapedeck, KafkaDefault, NATSDefault}
 	defaultsAndBaseline = []string{Tapedeck, BatchAPI, Baseline, KafkaDefault, NATSDefault}
 	perMessage          = []string{Tapedeck, Baseline, Secured, Physical, KafkaFsync, KafkaDefault, NATSDefault}
+	withIDs             = []string{Tapedeck, WithoutIDs, NATSAlways, NATSDefault}
 
 	franzGo      = []string{KafkaAPI, BaselineKafkaAPI, KafkaDefault}
 	goClient     = []string{Tapedeck, KafkaAPI, Baseline, KafkaDefault}
@@ -237,6 +243,8 @@ func All() []Spec {
 			Quick: true},
 		{Name: "100-bytes", Partitions: 8, MessageBytes: 100, Everyday: goClient,
 			Systems: []string{Tapedeck, BatchAPI, KafkaFsync, KafkaDefault, NATSDefault}},
+		{Name: "message-ids", Partitions: 8, IDs: true, Systems: withIDs},
+		{Name: "message-ids-100-bytes", Partitions: 8, MessageBytes: 100, IDs: true, Systems: withIDs},
 		// 3,000 messages per partition fit in a leader's cache.
 		{Name: "consume-memory", Kind: Consume, Partitions: 8, Backlog: 24_000, Systems: defaultsAndBaseline, Quick: true},
 		{Name: "consume-segments", Kind: Consume, Partitions: 8, Backlog: 200_000, Systems: defaultsAndBaseline,

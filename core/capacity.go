@@ -16,7 +16,7 @@ func NoteUsage(s *Shard, usage *capacity.Usage, expiring *expiry.Notices) {
 		return
 	}
 	meta.NoteUsage(s.meta, s.now.Wall, usage)
-	usage.Note(capacity.NodeIDs, "", int64(usedIDs(s)), int64(s.cfg.Limits.NodeIDs))
+	usage.Note(capacity.NodeMessageIDs, "", int64(usedIDs(s.members)), int64(s.cfg.Limits.NodeIDs))
 	for _, m := range s.members {
 		switch machine := m.machine.(type) {
 		case *partition.Machine:

@@ -17,8 +17,8 @@ type idBudget struct {
 }
 
 // usedIDs returns how much of Limits.NodeIDs the node's replicas take.
-func usedIDs(s *Shard) (used int) {
-	for _, m := range s.members {
+func usedIDs(members []*member) (used int) {
+	for _, m := range members {
 		if p, ok := m.partition(); ok {
 			_, weight := partition.RememberedIDs(p)
 			used += weight
@@ -31,7 +31,7 @@ func usedIDs(s *Shard) (used int) {
 func (m *member) ReserveIDs(count int) *model.Error {
 	s := m.s
 	if s.now.Mono >= s.ids.recountAt {
-		s.ids = idBudget{used: usedIDs(s), recountAt: s.now.Mono.Add(recountIDsEvery)}
+		s.ids = idBudget{used: usedIDs(s.members), recountAt: s.now.Mono.Add(recountIDsEvery)}
 	}
 	// An empty node takes any batch, which could otherwise never be stored.
 	if limit := s.cfg.Limits.NodeIDs; s.ids.used > 0 && s.ids.used+count > limit {

@@ -28,7 +28,7 @@ const (
 	PartitionProducers
 	ScheduledMessages
 	ScheduledBytes
-	PartitionIDs
+	PartitionMessageIDs
 
 	ClientConnections
 	ConnectionQuota
@@ -37,7 +37,7 @@ const (
 	DiskBytes
 	DiskInodes
 	Memory
-	NodeIDs
+	NodeMessageIDs
 
 	limitCount
 )
@@ -64,7 +64,7 @@ var names = [limitCount]string{
 	PartitionProducers:    "partition_producers",
 	ScheduledMessages:     "scheduled_messages",
 	ScheduledBytes:        "scheduled_bytes",
-	PartitionIDs:          "partition_message_ids",
+	PartitionMessageIDs:   "partition_message_ids",
 	ClientConnections:     "client_connections",
 	ConnectionQuota:       "connection_quota",
 	LongPolls:             "long_polls",
@@ -72,7 +72,7 @@ var names = [limitCount]string{
 	DiskBytes:             "disk_bytes",
 	DiskInodes:            "disk_inodes",
 	Memory:                "memory",
-	NodeIDs:               "node_message_ids",
+	NodeMessageIDs:        "node_message_ids",
 }
 
 // String returns the value of the metric's label.

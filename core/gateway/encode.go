@@ -46,7 +46,7 @@ func (g *Gateway) encode(rq *request, c *call.Publish, t *model.Topic, indexes [
 				g.stampVerified(b.batch, b.times)
 				hasIDs = hasIDs || len(b.ids) > 0
 			}
-			g.allowIDs(rq, hasIDs, func() { then(batches, err) })
+			requestHost{g, rq}.allowIDs(hasIDs, func() { then(batches, err) })
 		},
 	})
 }

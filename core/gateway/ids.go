@@ -7,13 +7,13 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// allowIDs calls then, unless a request has IDs before the cluster version that deduplicates them.
-func (g *Gateway) allowIDs(rq *request, hasIDs bool, then func()) {
+// allowIDs calls then, unless the request has IDs before the cluster version that deduplicates them.
+func (h requestHost) allowIDs(hasIDs bool, then func()) {
 	if !hasIDs {
 		then()
 		return
 	}
-	g.requireFeature(rq, call.MessageIDs, then)
+	h.g.requireFeature(h.rq, call.MessageIDs, then)
 }
 
 func checkIDCount(ids batch.IDList) *model.Error {
@@ -24,50 +24,78 @@ func checkIDCount(ids batch.IDList) *model.Error {
 	return nil
 }
 
-// findIDs passes the IDs of a client's batch to then, if the client asks for deduplication.
-func (g *Gateway) findIDs(rq *request, c *call.PublishBatch, t *model.Topic, then func(batch.IDList)) {
-	if !c.Deduplicate {
-		then(nil)
+// batchAppend takes a client's verified batch to its partition, together with its IDs.
+type batchAppend struct {
+	requestHost
+	asked *call.PublishBatch
+	topic *model.Topic
+}
+
+func (a batchAppend) start() {
+	v := batch.View(a.asked.Batch)
+	if !a.asked.Deduplicate {
+		a.send(v, nil)
+		return
+	}
+	// If it has repeats, it is stored without compression.
+	if limit := model.RequestLimit(maxMessage(a.topic)); v.ExpandedSize() > limit {
+		a.Reply(nil, model.Invalid("batch", "has IDs and %d bytes before compression; at most %d are allowed",
+			v.ExpandedSize(), limit))
 		return
 	}
 	var ids batch.IDList
-	var err error
-	v, unpack := batch.View(c.Batch), g.cfg.Unpack
-	// If it has repeats, it is stored without compression.
-	if size, limit := v.ExpandedSize(), model.RequestLimit(maxMessage(t)); size > limit {
-		g.reply(rq, nil, model.Invalid("batch", "has IDs and %d bytes before compression; at most %d are allowed", size, limit))
-		return
+	findIDs := func(unpack batch.Unpack) (err error) {
+		ids, err = v.IDs(unpack)
+		return err
 	}
-	g.h.Submit(&work.Job{
-		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
-		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
-		Run:    func() { ids, err = v.IDs(unpack) },
-		Done: func() {
-			if err != nil {
-				g.reply(rq, nil, model.Invalid("batch", "cannot be decoded: %v", err))
-			} else if tooMany := checkIDCount(ids); tooMany != nil {
-				g.reply(rq, nil, tooMany)
-			} else {
-				g.allowIDs(rq, true, func() { then(ids) })
-			}
-		},
+	a.decode(v, findIDs, func() {
+		if err := checkIDCount(ids); err != nil {
+			a.Reply(nil, err)
+			return
+		}
+		a.allowIDs(true, func() { a.send(v, ids) })
 	})
 }
 
-// decompress passes an uncompressed copy of a verified batch to then.
-func (g *Gateway) decompress(rq *request, t *model.Topic, v batch.View, then func(batch.View)) {
+func (a batchAppend) send(v batch.View, ids batch.IDList) {
+	req := &call.Append{Batch: v, Start: a.asked.Start, IDs: ids}
+	a.g.ask(a.rq, a.topic.Partitions[a.asked.Partition], req, 0, func(resp call.Response, err *model.Error) {
+		switch {
+		case err == nil:
+			r := resp.(*call.Appended)
+			a.Reply(&call.PublishBatchResult{Base: r.Base, AppendTime: r.AppendTime, Duplicate: r.Duplicate,
+				LogAppendTime: r.LogAppendTime, Repeats: r.Repeats}, nil)
+		case err.Reason == call.ReasonDecompress:
+			a.sendDecompressed(v, ids)
+		default:
+			a.Reply(nil, err)
+		}
+	})
+}
+
+func (a batchAppend) sendDecompressed(v batch.View, ids batch.IDList) {
 	var raw batch.View
+	decompress := func(unpack batch.Unpack) (err error) {
+		raw, err = v.Decompressed(unpack)
+		return err
+	}
+	a.decode(v, decompress, func() { a.send(raw, ids) })
+}
+
+// decode runs a job that reads the batch's body, and calls then unless the job fails.
+func (a batchAppend) decode(v batch.View, run func(batch.Unpack) error, then func()) {
 	var err error
-	unpack := g.cfg.Unpack
-	g.h.Submit(&work.Job{
-		Flow: work.Flow{Topic: t.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: rq.ended,
-		Run: func() { raw, err = v.Decompressed(unpack) },
+	unpack := a.g.cfg.Unpack
+	a.g.h.Submit(&work.Job{
+		Flow: work.Flow{Topic: a.topic.ID, Publish: true}, Bytes: v.ExpandedSize(), Canceled: a.rq.ended,
+		Inline: v.Compression() == batch.None && len(v) <= work.InlineBytes,
+		Run:    func() { err = run(unpack) },
 		Done: func() {
 			if err != nil {
-				g.reply(rq, nil, model.Invalid("batch", "cannot be decoded: %v", err))
+				a.Reply(nil, model.Invalid("batch", "cannot be decoded: %v", err))
 				return
 			}
-			then(raw)
+			then()
 		},
 	})
 }

@@ -234,32 +234,10 @@ func (g *Gateway) publishBatch(rq *request, c *call.PublishBatch) {
 			g.reply(rq, nil, err)
 			return
 		}
-		appendBatch := func(ids batch.IDList) {
-			g.appendBatch(rq, t, c.Partition, &call.Append{Batch: v, Start: c.Start, IDs: ids})
-		}
+		appendBatch := batchAppend{requestHost{g, rq}, c, t}.start
 		g.checkMessageSizes(rq, v, t, func() {
-			g.checkBatchKeys(rq, v, t, func() {
-				g.verify(rq, c, t, func() { g.findIDs(rq, c, t, appendBatch) })
-			})
+			g.checkBatchKeys(rq, v, t, func() { g.verify(rq, c, t, appendBatch) })
 		})
-	})
-}
-
-// appendBatch answers a PublishBatch.
-func (g *Gateway) appendBatch(rq *request, t *model.Topic, p model.Partition, req *call.Append) {
-	g.ask(rq, t.Partitions[p], req, 0, func(resp call.Response, err *model.Error) {
-		switch {
-		case err == nil:
-			a := resp.(*call.Appended)
-			g.reply(rq, &call.PublishBatchResult{Base: a.Base, AppendTime: a.AppendTime, Duplicate: a.Duplicate,
-				LogAppendTime: a.LogAppendTime, Repeats: a.Repeats}, nil)
-		case err.Reason == call.ReasonDecompress:
-			g.decompress(rq, t, req.Batch, func(v batch.View) {
-				g.appendBatch(rq, t, p, &call.Append{Batch: v, Start: req.Start, IDs: req.IDs})
-			})
-		default:
-			g.reply(rq, nil, err)
-		}
 	})
 }
 

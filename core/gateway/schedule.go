@@ -46,7 +46,7 @@ func (g *Gateway) scheduleMessages(rq *request, c *call.Schedule) {
 					g.reply(rq, nil, err)
 					return
 				}
-				g.allowIDs(rq, len(staged.IDs) > 0, func() {
+				requestHost{g, rq}.allowIDs(len(staged.IDs) > 0, func() {
 					g.withStaging(rq, &topic, func(staging *model.Topic) { g.stage(rq, c, staging, staged, times) })
 				})
 			},

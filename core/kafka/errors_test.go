@@ -95,7 +95,8 @@ var groupErrors = []struct {
 }
 
 // unreachableReasons never reach the listener: the first is for HTTP requests, and gateways handle the others.
-var unreachableReasons = []model.Reason{model.ReasonWrongCluster, call.ReasonCheckEnd, call.ReasonGrantAnew}
+var unreachableReasons = []model.Reason{model.ReasonWrongCluster, call.ReasonCheckEnd, call.ReasonGrantAnew,
+	call.ReasonDecompress}
 
 func TestErrorTable(t *testing.T) {
 	var codes []model.Code

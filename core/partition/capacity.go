@@ -23,7 +23,7 @@ func NoteUsage(m *Machine, h group.Host, usage *capacity.Usage) {
 	if releaser := l.transfers.releaser; releaser != nil {
 		releaser.NoteUsage(name, usage)
 	}
-	usage.Note(capacity.PartitionIDs, name, int64(m.st.ids.count), int64(m.cfg.Limits.MaxIDs))
+	usage.Note(capacity.PartitionMessageIDs, name, int64(m.st.ids.count), int64(m.cfg.Limits.MaxIDs))
 
 	// A table full of ended producers is normal, and makes room by itself. Only recent ones keep a new one out.
 	size := int64(m.cfg.Limits.MaxProducers)

@@ -62,6 +62,7 @@ func (d *drawing) topic(name string, round uint32, mayCompact bool) {
 			"'\"", "! x", "&a", "- [", strings.Repeat("long text ", 12), oneOf(d.fixed, awkward...)),
 		RetentionTime: d.duration(time.Second, math.MaxInt64), RetentionBytes: d.size(),
 		MaxMessageBytes: oneOf(d.Rand, 0, 1<<10, 10<<20, 1<<10+d.Uint32N(1<<20)),
+		IdWindow:        d.duration(time.Second, 24*time.Hour),
 	}
 	if req.RetentionTime != nil {
 		req.LocalRetentionTime = d.duration(time.Second, req.GetRetentionTime().AsDuration())

@@ -117,33 +117,31 @@ type LoadOptions struct {
 	Operations    int // approximate number of client operations in the safety phase
 	Stop          int // number of operations after which no new one starts; 0: never
 	Keys          int
-	Producers     int           // idempotent producers per topic
-	Plain         int           // publishers without a producer ID, per topic
-	Subscriptions int           // per topic
-	Consumers     int           // client library consumers per subscription
-	Raw           int           // consumers per subscription that send late and repeated acks
-	Readers       int           // clients per topic that fetch without a subscription
-	Seekers       int           // clients per subscription that seek
-	Describers    int           // clients per subscription that read its cursors
-	Keepers       int           // clients per subscription that take snapshots and seek to them
-	Rivals        int           // pairs of producers that fence each other, per topic
-	Push          int           // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
-	PubSub        int           // subscribers of a subscription on the first topic that behave like Google's libraries
-	Tail          int           // 1: a client tails the first topic, and another one with the filter if there is one
-	Kafka         int           // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
-	Group         int           // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
-	GroupProtocol int           // of their processes: 0 classic, 1 consumer, 2 either
-	Share         int           // members of a Kafka share group on the first topic, which fail records, close and crash
-	ShareKind     int           // of its subscription: 0 discards, 1 has dead letters, 2 is an operator's, 3 also has key order
-	Schedulers    int           // clients that schedule and cancel messages of the first topic
-	IDs           int           // percentage of the producers' and plain publishers' messages that have an ID; half of them repeat one
-	IDWindow      time.Duration // that the topics are given; 0: they keep the default
-	Compact       int           // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
-	Lookups       int           // clients that look up timestamps in the first topic; messages then get event times out of order
-	Redrive       int           // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
-	Secured       int           // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
-	Invalid       int           // requests per second that are invalid or not permitted
-	Visitors      int           // clients per topic with a subscription that expires after being idle for Unused
+	Producers     int // idempotent producers per topic
+	Plain         int // publishers without a producer ID, per topic
+	Subscriptions int // per topic
+	Consumers     int // client library consumers per subscription
+	Raw           int // consumers per subscription that send late and repeated acks
+	Readers       int // clients per topic that fetch without a subscription
+	Seekers       int // clients per subscription that seek
+	Describers    int // clients per subscription that read its cursors
+	Keepers       int // clients per subscription that take snapshots and seek to them
+	Rivals        int // pairs of producers that fence each other, per topic
+	Push          int // concurrency of a push subscription on the first topic, whose endpoint fails and hangs; 0: none
+	PubSub        int // subscribers of a subscription on the first topic that behave like Google's libraries
+	Tail          int // 1: a client tails the first topic, and another one with the filter if there is one
+	Kafka         int // 1: Kafka producers and a consumer use the first topic; 2: its records are also deleted
+	Group         int // members of a Kafka group on the first topic, which crash, pause, leave and have offsets reset
+	GroupProtocol int // of their processes: 0 classic, 1 consumer, 2 either
+	Share         int // members of a Kafka share group on the first topic, which fail records, close and crash
+	ShareKind     int // of its subscription: 0 discards, 1 has dead letters, 2 is an operator's, 3 also has key order
+	Schedulers    int // clients that schedule and cancel messages of the first topic
+	Compact       int // the first topic is compacted: 1 from the start, 2 from some time on, 3 at times
+	Lookups       int // clients that look up timestamps in the first topic; messages then get event times out of order
+	Redrive       int // dead letters are republished: 1 to all subscriptions, 2 to the one in which they failed
+	Secured       int // 1: the clients are a principal with just the rules that they need; 2: it also has quotas
+	Invalid       int // requests per second that are invalid or not permitted
+	Visitors      int // clients per topic with a subscription that expires after being idle for Unused
 	Unused        time.Duration
 	// MinLag is the minimum compaction lag, under steady writes at the end; 0: at most 2s, and no such writes.
 	MinLag     time.Duration
@@ -169,6 +167,9 @@ type LoadOptions struct {
 	Minority int
 	// SetupFaults is the mean time between faults while the cluster and its topics are created; 0: none.
 	SetupFaults time.Duration
+
+	IDs      int           // percentage of the publishers' messages that have an ID; half of them repeat one
+	IDWindow time.Duration // that the topics are given; 0: they keep the default
 }
 
 // String prints the options one concern a line.
@@ -237,7 +238,6 @@ func finish(o Options, tape *random.Reader) Options {
 	o.Load.Progress = 1
 	o.Load.Prefetch = random.Pick(tape.Stream(o.Seed, "options prefetch"), 0, 1, 1)
 	o.Load.Pauses = random.Pick(tape.Stream(o.Seed, "options pauses"), 0, 0, 0, 0, 1)
-	drawIDs(tape.Stream(o.Seed, "options message IDs"), &o)
 	return o
 }
 

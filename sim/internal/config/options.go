@@ -238,6 +238,7 @@ func finish(o Options, tape *random.Reader) Options {
 	o.Load.Progress = 1
 	o.Load.Prefetch = random.Pick(tape.Stream(o.Seed, "options prefetch"), 0, 1, 1)
 	o.Load.Pauses = random.Pick(tape.Stream(o.Seed, "options pauses"), 0, 0, 0, 0, 1)
+	drawIDs(tape.Stream(o.Seed, "options message IDs"), &o)
 	return o
 }
 

@@ -167,7 +167,7 @@ func (v View) Decompressed(unpack Unpack) (View, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := View(slices.Concat(v[:HeaderSize+TableEntry*int(v.Count())], body))
+	out := slices.Concat(v[:HeaderSize+TableEntry*int(v.Count())], body)
 	le.PutUint16(out[42:], uint16(None))
 	out.seal()
 	return out, nil

@@ -63,7 +63,6 @@ func (m *Monitor) collectGroups(to Sink, kind model.GroupKind, name string) {
 func (m *Monitor) collectTopics(to Sink) {
 	messages := to.Counter("tapedeck_topic_published_messages_total", "Messages committed as leader.", "topic")
 	published := to.Counter("tapedeck_topic_published_bytes_total", "Bytes committed as leader.", "topic")
-	repeats := to.Counter("tapedeck_topic_repeated_messages_total", "Messages dropped for their IDs as leader.", "topic")
 	read := to.Counter("tapedeck_topic_read_bytes_total", "Bytes read from this node's replicas.", "topic")
 	local := to.Gauge("tapedeck_topic_local_bytes", "Message bytes in this node's segments.", "topic")
 	hot := to.Gauge("tapedeck_hot_partition_bytes_per_second",
@@ -71,11 +70,11 @@ func (m *Monitor) collectTopics(to Sink) {
 	sendTopic := func(name string, c *counters) {
 		messages(float64(c.messages), name)
 		published(float64(c.bytes), name)
-		repeats(float64(c.repeats), name)
 		read(float64(c.readBytes), name)
 	}
 	to.Counter("tapedeck_scheduled_released_total", "Scheduled messages released as leader.")(float64(m.traffic.released))
 	to.Counter("tapedeck_dead_letters_redriven_total", "Dead letters redriven as leader.")(float64(m.traffic.redriven))
+	to.Counter("tapedeck_repeated_messages_total", "Repeated IDs dropped as leader.")(float64(m.traffic.repeated))
 	sendTopic(otherTopics, &m.traffic.other)
 	for name, topic := range m.traffic.topics {
 		if topic.own != nil {

@@ -19,7 +19,7 @@ const (
 	rateWindow       = 10 * time.Second
 )
 
-type counters struct{ messages, bytes, readBytes, repeats uint64 }
+type counters struct{ messages, bytes, readBytes uint64 }
 
 type topicTraffic struct {
 	own     *counters // nil while the topic counts as otherTopics
@@ -42,7 +42,7 @@ type traffic struct {
 	windowStart time.Time
 	hot         []hotPartition // of the last complete window
 
-	released, redriven uint64 // messages
+	released, redriven, repeated uint64 // messages
 }
 
 func (t *traffic) add(before *groupState, g *core.GroupHealth) {
@@ -64,7 +64,7 @@ func (t *traffic) add(before *groupState, g *core.GroupHealth) {
 	c.messages += g.PublishedMessages - before.PublishedMessages
 	c.bytes += published
 	c.readBytes += read
-	c.repeats += g.RepeatedMessages - before.RepeatedMessages
+	t.repeated += g.RepeatedMessages - before.RepeatedMessages
 	if n := g.TransferredMessages - before.TransferredMessages; strings.HasSuffix(g.Topic, model.StagingName("")) {
 		t.released += n
 	} else {

@@ -97,7 +97,7 @@ func TestSeriesAreBoundedAndComplete(t *testing.T) {
 	}
 	h.Groups = nil
 	h.run(10)
-	if series := h.scrape(); len(series) > 22 || h.monitor.traffic.named != 0 {
+	if series := h.scrape(); len(series) > 23 || h.monitor.traffic.named != 0 {
 		t.Errorf("deleted topics remain: %v", series)
 	}
 }

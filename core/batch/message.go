@@ -2,7 +2,6 @@ package batch
 
 import (
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"unicode/utf8"
 
@@ -17,6 +16,8 @@ type Message struct {
 	Key, Payload []byte
 	Attributes   []Attribute // encoded sorted by name
 	EventTime    model.Wall  // 0: none
+	// IsCopy publishes the message with its ID, but without deduplication. It is not encoded.
+	IsCopy bool
 }
 
 // Size is the message's encoded length in bytes, before compression.
@@ -83,8 +84,7 @@ func Encode(msgs []Message, o Options) View {
 		}
 		v = o.Pack(v, body)
 	}
-	le.PutUint32(v[36:], uint32(len(v)))
-	le.PutUint32(v[32:], crc32.Checksum(v[36:], castagnoli))
+	v.seal()
 	v.Stamp(0, 0)
 	return v
 }

@@ -170,6 +170,9 @@ type LoadOptions struct {
 	Minority int
 	// SetupFaults is the mean time between faults while the cluster and its topics are created; 0: none.
 	SetupFaults time.Duration
+
+	IDs      int           // percentage of the publishers' messages that have an ID; half of them repeat one
+	IDWindow time.Duration // that the topics are given; 0: they keep the default
 }
 
 // String prints the options one concern a line.
@@ -238,6 +241,7 @@ func finish(o Options, tape *random.Reader) Options {
 	o.Load.Progress = 1
 	o.Load.Prefetch = random.Pick(tape.Stream(o.Seed, "options prefetch"), 0, 1, 1)
 	o.Load.Pauses = random.Pick(tape.Stream(o.Seed, "options pauses"), 0, 0, 0, 0, 1)
+	drawIDs(tape.Stream(o.Seed, "options message IDs"), &o)
 	return o
 }
 

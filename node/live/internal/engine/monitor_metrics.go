@@ -74,6 +74,7 @@ func (m *Monitor) collectTopics(to Sink) {
 	}
 	to.Counter("tapedeck_scheduled_released_total", "Scheduled messages released as leader.")(float64(m.traffic.released))
 	to.Counter("tapedeck_dead_letters_redriven_total", "Dead letters redriven as leader.")(float64(m.traffic.redriven))
+	to.Counter("tapedeck_repeated_messages_total", "Repeated IDs dropped as leader.")(float64(m.traffic.repeated))
 	sendTopic(otherTopics, &m.traffic.other)
 	for name, topic := range m.traffic.topics {
 		if topic.own != nil {

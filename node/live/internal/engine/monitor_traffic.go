@@ -42,7 +42,7 @@ type traffic struct {
 	windowStart time.Time
 	hot         []hotPartition // of the last complete window
 
-	released, redriven uint64 // messages
+	released, redriven, repeated uint64 // messages
 }
 
 func (t *traffic) add(before *groupState, g *core.GroupHealth) {
@@ -64,6 +64,7 @@ func (t *traffic) add(before *groupState, g *core.GroupHealth) {
 	c.messages += g.PublishedMessages - before.PublishedMessages
 	c.bytes += published
 	c.readBytes += read
+	t.repeated += g.RepeatedMessages - before.RepeatedMessages
 	if n := g.TransferredMessages - before.TransferredMessages; strings.HasSuffix(g.Topic, model.StagingName("")) {
 		t.released += n
 	} else {

@@ -67,6 +67,8 @@ func Open(ctx context.Context, db *sql.DB, cfg Config) (*Outbox, error) {
 //
 // Messages of one key are published in the order of their Enqueue calls. Transactions that overlap have no order,
 // so call Enqueue after the statement that locks the key's own row.
+//
+// Consumers see the message's ID. Each committed row is stored, even if another one has the same ID.
 func (o *Outbox) Enqueue(ctx context.Context, tx *sql.Tx, topic string, m *client.Message) error {
 	if tx == nil {
 		return errNoTransaction

@@ -92,8 +92,10 @@ func injected(err error) bool {
 
 // StartIn starts the node after a while, if nobody did so meanwhile.
 func (n *Node) StartIn(d time.Duration) {
+	starts := n.starts
 	n.World.Loop.After(d, func() {
-		if !n.Up && !n.Harm.Retired {
+		// If it was started and is down again, that is another fault, which may be meant to last.
+		if n.starts == starts && !n.Up && !n.Harm.Retired {
 			n.Start()
 		}
 	})

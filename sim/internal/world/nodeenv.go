@@ -50,6 +50,7 @@ type Node struct {
 	book addresses
 
 	Boot     uint64 // raised by start and crash
+	starts   int
 	Up       bool
 	Paused   bool
 	deferred []func() // what came in while paused
@@ -139,6 +140,7 @@ func (n *Node) Start() {
 	w := n.World
 	w.observeReleases()
 	n.Boot++
+	n.starts++
 	n.Up, n.Paused, n.deferred = true, false, nil
 	n.Stalled, n.waiting, n.Harm.stopping = false, nil, false
 	n.cpu = processor{}

@@ -208,7 +208,8 @@ func TestDocumentsNameOneServer(t *testing.T) {
 		}
 		for _, x := range steps(t, name, "") {
 			for _, port := range address.FindAllStringSubmatch(x.commands, -1) {
-				if found++; (port[1] < "7070" || port[1] > "7079") && port[1] != "9092" { // dev --kafka
+				isOther := port[1] == "9092" || port[1] == "8080" // dev --kafka, or a guide's own program
+				if found++; (port[1] < "7070" || port[1] > "7079") && !isOther {
 					t.Errorf("%s:%d names %s, where no server is", name, x.line, port[0])
 				}
 			}

@@ -27,8 +27,8 @@ type Report struct {
 	// Compactions counts the passes that hold one of the node's slots.
 	Compactions int
 
-	now, wakeAt  model.Mono // see SetTimer
-	hasProposals bool       // see SetProposals
+	now, wakeAt model.Mono // see SetTimer
+	isSettled   bool       // see SetProposals
 }
 
 func record(finding *string, text string) { *finding = max(*finding, text) }
@@ -76,13 +76,13 @@ func (r *Report) Deadline(what string, at model.Mono, retry time.Duration) {
 }
 
 // SetProposals tells AwaitsEntry whether the state machine that is audited next has proposed an entry that it has not
-// applied.
-func (r *Report) SetProposals(hasProposals bool) { r.hasProposals = hasProposals }
+// applied. Without that call, AwaitsEntry checks nothing.
+func (r *Report) SetProposals(hasProposals bool) { r.isSettled = !hasProposals }
 
 // AwaitsEntry checks a leader's flag that only the apply of its own entry clears. Such a flag stops timers and their
 // checks, so one that stays set would go unnoticed.
 func (r *Report) AwaitsEntry(what string, isSet bool) {
-	if isSet && !r.hasProposals {
+	if isSet && r.isSettled {
 		record(&r.Inconsistent, what+" waits for an entry, but none is proposed")
 	}
 }

@@ -52,4 +52,16 @@
 //   - All goroutines must end with the test. Close producers, and run consumers with
 //     [Cluster.Start], [Cluster.Go] or [Cluster.Context].
 //   - The test cannot call t.Run or t.Parallel.
+//
+// # Kills and scheduling
+//
+// Under "tapedeck-sim test", a kill stops all goroutines of the program. None of their error paths or deferred calls
+// run, and their mutexes are unlocked. That command runs tests in UTC, and switches goroutines only at locks, channel
+// operations and waits.
+//
+// Plain "go test" cannot stop goroutines. There, a killed program has no effect on the cluster, its databases or
+// other services, and stops at its next commit, HTTP call or crash point. Until then, it can still change variables,
+// such as a fake in memory.
+//
+// A database runs one transaction or write at a time, and statements of different programs interleave between those.
 package apptest

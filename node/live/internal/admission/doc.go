@@ -17,7 +17,7 @@
 //
 // # Memory
 //
-// docs/reference/limits.md has the budgets that clients use. The internal queues and caches get these shares of
+// docs/reference/limits.md has the largest budgets. The internal queues and caches get these shares of
 // the memory limit:
 //
 //   - Received peer packets: 1/16, from 16 to 64 MiB. Further packets are dropped and sent again.
@@ -39,6 +39,23 @@
 //   - Downloads from the object store: 1/16, from 16 to 128 MiB. The least recently used are dropped, or reads wait.
 //     Uploads use up to 32 MiB more.
 //   - Messages held for push: 1/32, from 8 to 256 MiB. Package pusher divides them.
+//
+// Batches above 64 KiB that are being replicated get 1/64 of the memory limit, from 4 to 16 MiB or one batch, and
+// half of that per partition. Further ones wait for up to 5 s, and are then throttled. A node without a replica
+// receives the whole of such a batch for every small pull from it.
+//
+// Kafka batches that are being converted or stored get 1/32, from 16 to 256 MiB. Further ones wait, and get
+// REQUEST_TIMED_OUT at the request's timeout.
+//
+// Large Kafka logins, large HTTP headers and concurrent health checks get 1/128, from 2 to 32 MiB. Further logins
+// wait, and a connection that has not logged in after 30 s is closed. HTTP requests are throttled, or their
+// connection is closed.
+//
+// Kafka fetch sessions, at about 320 bytes per partition, get 1/64, from 4 to 128 MiB. Beyond that, idle sessions are
+// evicted, or the client gets none.
+//
+// Scheduled messages that are due soon get 1/32, from 8 to 256 MiB, and 16 MiB per topic. Beyond that, releases can
+// be late if the due times are in random order.
 //
 // # File descriptors
 //

@@ -132,8 +132,7 @@ func (c *testCase) poison(s settings) {
 	}
 	letters := c.readLog(sub.GetDeadLetterTopic())
 	allowed := attempts
-	// docs/guides/dead-letters.md: "In ordered mode, a failed attempt may go uncounted if the coordinator fails over
-	// at that time."
+	// docs/reference/consumers.md: "An attempt that fails at that moment may go uncounted."
 	if !sub.GetKeyOrdered() {
 		allowed += c.coordinatorTerms() - c.termsAtStart
 	}

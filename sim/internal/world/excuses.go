@@ -18,7 +18,7 @@ var (
 		"the difference looks like downtime, and **retention deletes messages early**"}
 	deletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
 		"While it still leads, it serves clients but deletes nothing by age."}
-	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "guides/subscriptions.md",
+	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "reference/consumers.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
 	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
 		"or its clocks differed by more than 5 seconds"}

@@ -145,7 +145,7 @@ func reportCheckpoints(b *testing.B, r *rig, n *rigNode) {
 	var snapshot []byte
 	sending.time(func() { snapshot = largest.machine.Snapshot() })
 	installing.time(func() {
-		if err := n.s.blank(largest.r.Group()).Restore(snapshot); err != nil {
+		if err := n.s.BlankMachine(largest.id).Restore(snapshot); err != nil {
 			b.Fatal(err)
 		}
 	})

@@ -59,7 +59,9 @@ func (s *Shard) Audit() *AuditReport {
 }
 
 // BlankMachine returns a new machine like that of a replica, for a check of its snapshots.
-func (s *Shard) BlankMachine(id model.GroupID) group.Machine { return s.blank(s.byGroup[id].g.group) }
+func (s *Shard) BlankMachine(id model.GroupID) group.Machine {
+	return blankMachine(s.byGroup[id].g.group, &s.cfg, s.founding)
+}
 
 func (s *Shard) auditGroups(a *audit.Report) {
 	claims, candidates, shares := 0, 0, make([]*nodelimit.Share, len(s.members))

@@ -110,26 +110,26 @@ func (d *definition) Code(c *wire.Codec) {
 }
 
 func (s *Shard) newMachine(g model.Group) machine {
-	m := s.blank(g)
+	m := blankMachine(g, &s.cfg, s.founding)
 	if g.Kind == model.GroupMeta {
 		s.meta = m.(*meta.Machine)
 	}
 	return m
 }
 
-// blank is a machine of a group's kind in its initial state.
-func (s *Shard) blank(g model.Group) machine {
-	l := s.cfg.Limits
+// blankMachine is a machine of a group's kind in its initial state.
+func blankMachine(g model.Group, c *Config, founding *meta.Founding) machine {
+	l := c.Limits
 	switch g.Kind {
 	case model.GroupMeta:
-		m := meta.New(*s.founding)
+		m := meta.New(*founding)
 		m.LimitProducerNames(l.MaxProducerNames)
 		return m
 	case model.GroupCoordinator:
 		return subscription.New(subscription.Config{Group: g.ID, MaxMembers: l.MaxMembers, Waiting: l.Waiting,
-			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, GroupBytes: l.GroupBytes, Unpack: s.cfg.Unpack})
+			MaxAhead: l.MaxAhead, StateBytes: l.StateBytes, GroupBytes: l.GroupBytes, Unpack: c.Unpack})
 	}
-	return newPartition(g, &s.cfg)
+	return newPartition(g, c)
 }
 
 func newPartition(g model.Group, c *Config) *partition.Machine {

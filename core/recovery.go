@@ -197,7 +197,9 @@ type survivor struct{ m *member }
 
 func (v survivor) Raft() *replica.Replica       { return v.m.r }
 func (v survivor) Host() group.Host             { return v.m }
-func (v survivor) NewMachine() recovery.Machine { return v.m.s.blank(v.m.g.group) }
+func (v survivor) NewMachine() recovery.Machine {
+	return blankMachine(v.m.g.group, &v.m.s.cfg, v.m.s.founding)
+}
 
 func (v survivor) Files() (emptiedAt model.Offset, copying bool) {
 	m := v.m

@@ -89,7 +89,7 @@ func (l *Loaded) Replay(id model.GroupID, upto uint64, limits Limits, h group.Ho
 		return nil, 0, false
 	}
 	s := Shard{env: env{cfg: Config{Limits: limits.withDefaults()}}, founding: l.founding}
-	m = s.blank(g.definition.group)
+	m = blankMachine(g.definition.group, &s.cfg, s.founding)
 	if state := g.loader.Machine(); state != nil {
 		if err := m.Restore(state); err != nil {
 			return nil, 0, false

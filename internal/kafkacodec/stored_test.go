@@ -108,7 +108,8 @@ func TestStoredLayout(t *testing.T) {
 		"1800000000000000000000000000004bffffffff022e6549d500020000000100000000000003e800000000000003e8ff" +
 		"ffffffffffffffffffffffffff00000002185c18000000026b027602026102311400d10f02000102026201"
 	v := must(batch.Parse(must(hex.DecodeString(golden))))
-	want := "[{[107] [118] [{a 1}] 1000000000} {[] [] [{tapedeck.kafka tombstone,empty-key,time:-1,null:Yg}] 0}]"
+	want := "[{[107] [118] [{a 1}] 1000000000 false} " +
+		"{[] [] [{tapedeck.kafka tombstone,empty-key,time:-1,null:Yg}] 0 false}]"
 	if got := fmt.Sprint(must(v.Messages(unpack))); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

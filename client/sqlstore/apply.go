@@ -37,8 +37,10 @@ type batch struct {
 	handler  Handler
 	// over is the offset from which there is nothing to apply before the first message. The row may be at any of those.
 	over uint64
-	// allowsGaps says that the broker leaves out messages on purpose.
+	// allowsGaps says that the subscription has a filter.
 	allowsGaps bool
+	// lostAfter is how long the last transaction had taken when it found its connection lost.
+	lostAfter time.Duration
 }
 
 // progress is what became of a batch.
@@ -90,7 +92,11 @@ func (s *Store) apply(ctx context.Context, b batch) (progress, error) {
 	var failure *messageError // of the message after b.messages
 	var conflicts, doubts, races int
 	for {
+		began := time.Now()
 		p, handled, err := s.attempt(ctx, &b)
+		if errors.Is(err, errConnectionLost) {
+			b.lostAfter = time.Since(began)
+		}
 		if err == nil && failure != nil && p.done == failure.index {
 			return p, failure
 		}
@@ -140,7 +146,9 @@ func (s *Store) attempt(ctx context.Context, b *batch) (p progress, handled int,
 	if s.isKeyOrdered {
 		claim, finish = s.claimOffsets, s.finishOffsets
 	}
-	err = s.transact(ctx, s.cfg.Tx, func(t *transaction) error {
+	// A worker that returns was not frozen for good. Its handler may be slow, and would then never commit.
+	maxIdle := min(max(s.cfg.IdleTimeout, 2*b.lostAfter), maxIdleTimeout)
+	err = s.transact(ctx, s.cfg.Tx, maxIdle, func(t *transaction) error {
 		// The write comes first: it takes the lock, so what is read after it stays.
 		err := t.withoutWaiting(ctx, func() (err error) {
 			p, err = claim(ctx, t, b)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/internal/clientinfo"
 )
@@ -18,48 +19,71 @@ import (
 // checkInterval is how often it does so while it runs, because a database can fail over to an older copy.
 const checkInterval = 10 * time.Second
 
-// errBlocked means that the handler has failed on a fetched message. The API does not show whether an operator has
-// discarded that message or a restore has lost it, so its partition waits for the operator.
+// errBlocked means that the handler has failed on a fetched message. The broker can no longer retry it or make it a
+// dead letter, so its partition waits for the operator.
 var errBlocked = errors.New("blocked by a message that the broker has passed and the database lacks")
 
 // missing is the messages of a partition from an offset up to the broker's cursor.
 type missing struct {
 	from   uint64
 	cursor *client.Message // it has the row's generation, and so fences no member
+	hasLag bool
 }
 
-// catchUp applies the messages that the broker has passed and the database lacks.
+// comparison is of the rows with the broker's cursors.
+type comparison struct {
+	sub          *tapedeckv1.GetSubscriptionResponse
+	behind       []missing
+	hasLag       bool   // or a partition is unavailable
+	givenUpSince uint64 // see given_up.go
+}
+
+// passesGaps reports whether the broker has left out the messages in the gaps on purpose.
+func (c *comparison) passesGaps() bool { return c.sub.GetFilter() != "" || c.givenUpSince > 0 }
+
+// catchUp moves the rows to the broker's cursors, and applies the messages that the database lacks.
 func (w *worker) catchUp(ctx context.Context) error {
-	all, err := w.findMissing(ctx)
-	if errors.Is(err, errNotStarted) {
+	c, err := w.compare(ctx)
+	if errors.Is(err, errNotStarted) || errors.Is(err, errBehind) {
 		return err
 	}
 	if err != nil {
 		return nil //nolint:nilerr // an idle worker outlasts an outage of the broker or the database
 	}
-	for _, m := range all {
-		err := w.catchUpPartition(ctx, m)
+	isComplete := true
+	for _, m := range c.behind {
+		if m.hasLag && !w.s.isKeyOrdered { // the next delivery finds the gap
+			continue
+		}
+		err := w.catchUpPartition(ctx, m, c.passesGaps())
 		// After a fence or at a lock, another worker is filling the gap.
 		if err != nil && !errors.Is(err, ErrFenced) && !errors.Is(err, errLocked) && !errors.Is(err, errBlocked) {
 			return err
 		}
+		isComplete = isComplete && err == nil
+	}
+	if isComplete {
+		_ = w.recordGivenUp(ctx, c) // the next check tries again
 	}
 	return nil
 }
 
-func (w *worker) catchUpPartition(ctx context.Context, m missing) error {
+func (w *worker) catchUpPartition(ctx context.Context, m missing, passesGaps bool) (err error) {
 	if w.s.isKeyOrdered {
-		return w.catchUpKeyOrdered(ctx, m)
+		return w.catchUpKeyOrdered(ctx, m, passesGaps)
 	}
-	end, err := w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
+	end := m.from
+	if !passesGaps {
+		end, err = w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
+	}
 	if err == nil && end < m.cursor.Offset {
 		err = w.pass(ctx, m.cursor, end, m.cursor.Offset)
 	}
 	return err
 }
 
-// findMissing reads the rows after the cursors. An ack follows its commit, so a row is then normally not behind.
-func (w *worker) findMissing(ctx context.Context) ([]missing, error) {
+// compare reads the rows after the cursors. An ack follows its commit, so a row is then normally not behind.
+func (w *worker) compare(ctx context.Context) (*comparison, error) {
 	sub, err := w.look(ctx)
 	if err != nil {
 		return nil, err
@@ -67,28 +91,32 @@ func (w *worker) findMissing(ctx context.Context) ([]missing, error) {
 	if err := w.start(ctx, sub); err != nil {
 		return nil, err
 	}
-	if w.follows.Load() && !w.s.isKeyOrdered {
-		return nil, nil
+	c := &comparison{sub: sub, hasLag: sub.GetBacklog() == nil}
+	if w.hasFilter.Load() && !w.s.isKeyOrdered {
+		return c, nil
 	}
 	rows, err := w.s.readRows(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var all []missing
 	for _, p := range sub.GetPartitions() {
 		row := rows[int64(p.GetPartition())]
-		isIdle := p.GetLag() == 0 // otherwise the next delivery fills the gap
-		if (isIdle || w.s.isKeyOrdered) && uint64(row.next) < p.GetCursor() {
+		c.hasLag = c.hasLag || p.GetLag() > 0
+		if uint64(row.next) < p.GetCursor() {
 			cursor := &client.Message{
 				Topic:      w.s.topic,
 				Partition:  p.GetPartition(),
 				Offset:     p.GetCursor(),
 				Generation: uint64(max(row.generation, 1)),
 			}
-			all = append(all, missing{from: uint64(row.next), cursor: cursor})
+			c.behind = append(c.behind, missing{from: uint64(row.next), cursor: cursor, hasLag: p.GetLag() > 0})
 		}
 	}
-	return all, nil
+	c.givenUpSince = givenUp(sub) - min(givenUp(sub), uint64(rows[partGivenUp].next))
+	if c.givenUpSince == 0 || w.hasFilter.Load() {
+		return c, nil
+	}
+	return c, w.checkGivenUp(ctx, c)
 }
 
 // watch catches up until that fails or ctx ends. It runs beside the subscriber, whose end cancels it.
@@ -118,7 +146,7 @@ func (w *worker) reportBlocked(ctx context.Context, m *client.Message, from uint
 	statement := fmt.Sprintf("UPDATE %s SET next_offset = %d WHERE subscription = '%s' AND part = %d AND next_offset = %d",
 		s.cfg.Table, m.Offset+1, strings.ReplaceAll(s.cfg.Subscription, "'", "''"), m.Partition, from)
 	err = fmt.Errorf("partition %d of %s is %w: offset %d: %w; fix the cause, or to leave the message out, "+
-		"as after skip --discard, run: %s", m.Partition, s.cfg.Subscription, errBlocked, m.Offset, cause, statement)
+		"run: %s", m.Partition, s.cfg.Subscription, errBlocked, m.Offset, cause, statement)
 	if s.cfg.Blocked != nil {
 		s.cfg.Blocked(err)
 	} else {

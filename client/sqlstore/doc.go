@@ -32,14 +32,14 @@
 //   - Nothing is left out in silence: when the broker's cursor is ahead of the row,
 //     as after the database came back from a backup, what lies between is fetched
 //     and applied first, also in a partition without new messages.
-//     Where the broker leaves messages out on purpose, by a filter or to a
-//     dead-letter topic, the row follows the broker. It passes the gaps of a
+//     Where the broker leaves messages out on purpose, by a filter, as dead letters or by a
+//     discard, the row follows the broker; see given_up.go. It passes the gaps of a
 //     compacted topic once a fetch has shown that they are empty, and likewise
 //     the dead letters that were redriven only to another subscription.
 //     If the handler fails on a fetched message, only its partition waits.
 //   - The first Run writes a row for every partition, so that any later backup
 //     says where each one stood. Rows with a negative partition record that.
-//   - Rows name the subscription's id. One that was deleted and made again under
+//   - Rows name the subscription's id and cluster. One that was deleted and made again under
 //     its name does not go on with them: that is ErrReplaced.
 //
 // Only effects in the same database are covered. It detects PostgreSQL, MySQL, MariaDB

@@ -117,7 +117,7 @@ func (s *Store) transactOwn(ctx context.Context, work func(*transaction) error) 
 	if err != nil {
 		return err
 	}
-	return s.transact(ctx, statements.dialect.ReadCommitted(), work)
+	return s.transact(ctx, statements.dialect.ReadCommitted(), s.cfg.IdleTimeout, work)
 }
 
 // readApplied returns the recorded offsets in [from, to), in order.
@@ -168,23 +168,37 @@ func (s *Store) raiseRow(ctx context.Context, partition uint32, to uint64) error
 }
 
 // catchUpKeyOrdered moves a partition's row to the broker's cursor. It first applies the messages that the database
-// lacks, unless the broker leaves out messages on purpose.
-func (w *worker) catchUpKeyOrdered(ctx context.Context, m missing) error {
-	partition, end := m.cursor.Partition, m.cursor.Offset
-	for from := m.from; from < end && !w.follows.Load(); {
-		to := min(end, from+maxCompared)
-		gaps, err := w.s.findGaps(ctx, partition, from, to)
+// lacks, unless the broker has left them out on purpose.
+func (w *worker) catchUpKeyOrdered(ctx context.Context, m missing, passesGaps bool) error {
+	if !passesGaps {
+		err := w.eachGap(ctx, m, func(gap missing) error {
+			_, err := w.fill(ctx, w.gate.exclusive, gap.cursor, gap.from)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return w.s.raiseRow(ctx, m.cursor.Partition, m.cursor.Offset)
+}
+
+// eachGap visits the ranges between a row and its cursor that are not applied. In ordered mode, there is only one.
+func (w *worker) eachGap(ctx context.Context, m missing, visit func(missing) error) error {
+	if !w.s.isKeyOrdered {
+		return visit(m)
+	}
+	for from, end := m.from, m.cursor.Offset; from < end; from += maxCompared {
+		gaps, err := w.s.findGaps(ctx, m.cursor.Partition, from, min(end, from+maxCompared))
 		if err != nil {
 			return err
 		}
 		for _, gap := range gaps {
-			if _, err := w.fill(ctx, w.gate.exclusive, gap.cursor, gap.from); err != nil {
+			if err := visit(gap); err != nil {
 				return err
 			}
 		}
-		from = to
 	}
-	return w.s.raiseRow(ctx, partition, end)
+	return nil
 }
 
 // maxCompared bounds the offsets that findGaps holds in memory.

@@ -56,7 +56,7 @@ func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store
 //
 // Run also fetches and applies the messages that the broker has passed and the database lacks, as after a restore.
 // It checks for them when it starts and every ten seconds. The handler's error on such a message goes to
-// Config.Blocked and does not end Run.
+// Config.Blocked and does not end Run. If dead letters are among them, Run ends with an error that says where to seek.
 //
 // After Client.Shutdown, Run returns nil. Shutdown waits for a delivered message, and so for the missing ones before
 // it. The work on other missing messages is canceled.
@@ -83,13 +83,13 @@ func (s *Store) Run(ctx context.Context, c *client.Client, f Handler, opts ...cl
 
 // worker is one call of Run.
 type worker struct {
-	s       *Store
-	c       *client.Client
-	f       Handler
-	gate    *gate
-	useful  atomic.Bool              // a message was applied or recognized in this membership
-	follows atomic.Bool              // the broker leaves out messages on purpose
-	marker  atomic.Pointer[rowState] // the start marker as last seen
+	s         *Store
+	c         *client.Client
+	f         Handler
+	gate      *gate
+	useful    atomic.Bool // a message was applied or recognized in this membership
+	hasFilter atomic.Bool
+	marker    atomic.Pointer[rowState] // the start marker as last seen
 }
 
 // run is one membership.
@@ -148,8 +148,7 @@ func (w *worker) deliver(ctx context.Context, messages []*client.Message, stop f
 	return 0, nil
 }
 
-// look asks whether the broker leaves messages out on purpose, and whether the
-// subscription is still the one of the rows.
+// look asks whether the subscription has a filter, and whether it is still the one of the rows.
 func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse, error) {
 	r, err := w.c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: w.s.cfg.Subscription})
 	if err != nil {
@@ -158,7 +157,7 @@ func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse,
 	if r.GetSubscriptionId() != w.s.cfg.SubscriptionID {
 		return nil, fmt.Errorf("subscription %s: %w", w.s.cfg.Subscription, ErrReplaced)
 	}
-	w.follows.Store(r.GetFilter() != "" || r.GetDeadLetterTopic() != "")
+	w.hasFilter.Store(r.GetFilter() != "")
 	return r, nil
 }
 
@@ -173,10 +172,11 @@ func (w *worker) handle(ctx context.Context, messages []*client.Message) (progre
 	if !errors.As(err, &gap) {
 		return p, err
 	}
-	if _, err := w.look(ctx); err != nil { // a filter may be new
+	c, err := w.compare(ctx)
+	if err != nil {
 		return progress{}, err
 	}
-	if !w.follows.Load() {
+	if !c.passesGaps() {
 		if gap.From, err = w.fill(ctx, w.gate.shared, first, gap.From); err != nil {
 			return progress{}, err
 		}
@@ -202,7 +202,7 @@ func (w *worker) apply(ctx context.Context, enter entry, messages []*client.Mess
 		return progress{}, err
 	}
 	defer leave()
-	b := batch{messages: messages, handler: w.f, over: over, allowsGaps: w.follows.Load()}
+	b := batch{messages: messages, handler: w.f, over: over, allowsGaps: w.hasFilter.Load()}
 	if b.allowsGaps {
 		b.over = 0
 	}
@@ -265,9 +265,7 @@ func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from
 
 // skip moves the row over [from, to), which is gone.
 func (w *worker) skip(ctx context.Context, m *client.Message, from, to uint64) error {
-	if told := w.s.cfg.Skipped; told != nil {
-		told(m.Partition, from, to)
-	}
+	w.s.reportSkipped(ctx, m.Partition, from, to)
 	return w.pass(ctx, m, 0, to)
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strconv"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -12,13 +14,17 @@ import (
 )
 
 // A partition without a row begins at the broker's cursor. After a restore that would lose messages, so the first Run
-// records all cursors. A row that has applied nothing has generation 0, and so have these two markers.
+// records all cursors. A row that has applied nothing has generation 0, and so have these markers at first.
 const (
 	// partStarted says that all partitions had rows. One without a row was added later, and begins at offset 0.
 	// The marker's offset counts the messages that were passed by then.
 	partStarted = -1
 	// partForgotten says that the user has chosen to begin at the broker's cursors.
 	partForgotten = -2
+	// partCluster has the cluster's ID as its offset. Another cluster gives its subscriptions the same IDs.
+	partCluster = -3
+	// partGivenUp has a count of the broker as its offset; see given_up.go.
+	partGivenUp = -4
 )
 
 // errNotStarted means that the start marker has gone while Run was running.
@@ -64,7 +70,7 @@ func (w *worker) tryStart(ctx context.Context, sub *tapedeckv1.GetSubscriptionRe
 	}
 	if marker, hasStarted := rows[partStarted]; hasStarted {
 		w.marker.Store(&marker)
-		return nil
+		return w.checkCluster(ctx, rows)
 	}
 	if lost := w.marker.Load(); lost != nil && !wasForgotten {
 		return w.restoreMarker(ctx, lost)
@@ -84,22 +90,48 @@ func (w *worker) tryStart(ctx context.Context, sub *tapedeckv1.GetSubscriptionRe
 		return err
 	}
 	w.marker.Store(&rowState{next: int64(passed)})
-	if s.cfg.Skipped == nil || wasForgotten || sub.GetEarliest() == nil {
-		return nil
-	}
 	// These were either meant to be left out, or the database is from a backup without the rows.
 	for _, p := range added {
-		if p.GetCursor() > p.GetLogStart() {
-			s.cfg.Skipped(p.GetPartition(), p.GetLogStart(), p.GetCursor())
+		if p.GetCursor() > p.GetLogStart() && !wasForgotten && sub.GetEarliest() != nil {
+			s.reportSkipped(ctx, p.GetPartition(), p.GetLogStart(), p.GetCursor())
+		}
+	}
+	return w.checkCluster(ctx, nil)
+}
+
+// checkCluster compares the marker partCluster. It adds the markers that rows lacks, as in a table of release 0.7.0.
+func (w *worker) checkCluster(ctx context.Context, rows map[int64]rowState) error {
+	cluster, err := strconv.ParseUint(w.c.ClusterID(), 16, 64)
+	if err != nil {
+		return fmt.Errorf("read the ID of the cluster: %w", err)
+	}
+	if row, exists := rows[partCluster]; exists && uint64(row.next) != cluster {
+		return fmt.Errorf("subscription %s was in cluster %016x: %w", w.s.cfg.Subscription, uint64(row.next), ErrReplaced)
+	}
+	for part, value := range map[int64]uint64{partCluster: cluster, partGivenUp: 0} {
+		if _, exists := rows[part]; exists {
+			continue
+		}
+		if err := w.s.insertUnused(ctx, w.s.db, part, value); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+func (s *Store) reportSkipped(ctx context.Context, partition uint32, from, to uint64) {
+	if s.cfg.Skipped != nil {
+		s.cfg.Skipped(partition, from, to)
+		return
+	}
+	slog.ErrorContext(ctx, "sqlstore: messages were deleted or acknowledged before they were applied",
+		"subscription", s.cfg.Subscription, "partition", partition, "first", from, "last", to-1)
+}
+
 // restoreMarker follows the restore of a backup from before the first Run. If that Run began with the oldest messages,
 // the marker alone has them all applied again. Otherwise the offsets at which it began are lost.
 func (w *worker) restoreMarker(ctx context.Context, lost *rowState) error {
-	if lost.next > 0 || w.follows.Load() {
+	if lost.next > 0 || w.hasFilter.Load() {
 		return fmt.Errorf("%s: %w, as after a restore; stop the members, call Forget, "+
 			"seek to the first messages that the database lacks, and start them again", w.s.cfg.Subscription, errNotStarted)
 	}

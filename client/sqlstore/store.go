@@ -60,11 +60,12 @@ type Config struct {
 	MaxBatch int
 	// IdleTimeout is how long a transaction may wait for its next statement before PostgreSQL, MySQL or MariaDB ends it
 	// (default 30 s; rounded up to seconds). It bounds how long a frozen worker holds up its partition.
-	// Raise it if the handler spends more time outside the database.
+	// A handler that spends more time outside the database runs a second time, with a longer limit.
 	IdleTimeout time.Duration
 	// Skipped is told of ranges [from, to) that retention took before they were
 	// applied; of one range perhaps again after a crash. It is also told of those that a subscription
 	// from the earliest message had passed before Run first used the table, unless Forget was called.
+	// The default logs them with log/slog.
 	Skipped func(partition uint32, from, to uint64)
 	// Blocked is called when the handler fails on a message that the broker has passed and the database lacks.
 	// Only that partition waits, and Run tries again every ten seconds. The error wraps the handler's and says

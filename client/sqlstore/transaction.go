@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"time"
 
 	"github.com/tapedeck/tapedeck/internal/sqldialect"
 )
@@ -36,7 +37,9 @@ type transaction struct {
 }
 
 // transact runs work in a transaction, and commits unless it fails.
-func (s *Store) transact(ctx context.Context, options *sql.TxOptions, work func(*transaction) error) error {
+func (s *Store) transact(ctx context.Context, options *sql.TxOptions, maxIdle time.Duration,
+	work func(*transaction) error,
+) error {
 	statements, err := s.statements(ctx, s.db)
 	if err != nil {
 		return err
@@ -47,7 +50,7 @@ func (s *Store) transact(ctx context.Context, options *sql.TxOptions, work func(
 	}
 	defer func() { _ = conn.Close() }()
 	t := &transaction{sql: statements, conn: conn}
-	idleSeconds := int64(math.Ceil(s.cfg.IdleTimeout.Seconds()))
+	idleSeconds := int64(math.Ceil(maxIdle.Seconds()))
 	if statements.dialect.IsMySQL() {
 		defer t.restoreSession(ctx)
 	}

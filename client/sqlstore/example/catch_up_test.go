@@ -53,7 +53,7 @@ func TestRestoreAfterARepeatedMessage(t *testing.T) {
 	})
 }
 
-func TestADiscardedMessageBlocksOnlyItsPartition(t *testing.T) {
+func TestAPassedMessageThatFailsBlocksOnlyItsPartition(t *testing.T) {
 	poisoned := func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
 		if m.Partition == 0 && m.Offset == 1 {
 			return errOutage
@@ -64,7 +64,7 @@ func TestADiscardedMessageBlocksOnlyItsPartition(t *testing.T) {
 		if err := b.runDuring(poisoned, func() { b.publish(0, 2) }); !errors.Is(err, errOutage) {
 			b.t.Fatalf("got %v, want the handler's error", err)
 		}
-		b.seek(2) // moves the cursor as skip --discard does, which apptest's history does not record
+		b.seek(2)
 		b.must(b.runDuring(poisoned, func() {
 			if b.blocked.Swap(nil) == nil {
 				b.t.Error("the idle partition was not reported")

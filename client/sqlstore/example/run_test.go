@@ -215,7 +215,7 @@ func TestTheRowIsTheTruth(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.want(0, numbers(0, 30, 1))
-	b.exec("DELETE FROM effect WHERE seq >= 4", "UPDATE tapedeck_cursor SET next_offset = 4")
+	b.exec("DELETE FROM effect WHERE seq >= 4", "UPDATE tapedeck_cursor SET next_offset = 4 WHERE part >= 0")
 	if err := b.upTo(b.c, 30); !errors.Is(err, errOutage) {
 		t.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestWhatRetentionTookIsTold(t *testing.T) {
 	if err := b.upTo(b.c, 30); !errors.Is(err, errOutage) {
 		t.Fatal(err)
 	}
-	b.exec("DELETE FROM effect WHERE seq >= 4", "UPDATE tapedeck_cursor SET next_offset = 4")
+	b.exec("DELETE FROM effect WHERE seq >= 4", "UPDATE tapedeck_cursor SET next_offset = 4 WHERE part >= 0")
 	trim := &trimmed{t: t}
 	c, err := client.New(client.Config{Addresses: []string{b.address}, HTTP: &http.Client{Transport: trim}})
 	if err != nil {
@@ -398,7 +398,7 @@ func TestCompactedTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.want(0, []int{0, 2, 5, 7})
-		b.exec("DELETE FROM effect WHERE seq > 0", "UPDATE tapedeck_cursor SET next_offset = 1")
+		b.exec("DELETE FROM effect WHERE seq > 0", "UPDATE tapedeck_cursor SET next_offset = 1 WHERE part >= 0")
 	}
 	if len(b.skipped) > 0 {
 		t.Errorf("gaps were reported as deleted by retention: %v", b.skipped)

@@ -195,8 +195,8 @@ func (h recoveryHost) tellLost(p *peer, to model.Incarnation, items *wire.Codec)
 // survivor implements recovery.Replica.
 type survivor struct{ m *member }
 
-func (v survivor) Raft() *replica.Replica       { return v.m.r }
-func (v survivor) Host() group.Host             { return v.m }
+func (v survivor) Raft() *replica.Replica { return v.m.r }
+func (v survivor) Host() group.Host       { return v.m }
 func (v survivor) NewMachine() recovery.Machine {
 	return blankMachine(v.m.g.group, &v.m.s.cfg, v.m.s.founding)
 }

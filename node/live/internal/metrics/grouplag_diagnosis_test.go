@@ -300,6 +300,7 @@ func TestRebalanceThatDoesNotEndNamesItsMember(t *testing.T) {
 		second := r.startJoin()
 		r.call(second)
 		r.expect(ok, false, "rebalancing")
+		r.publish(call.MinMessages)
 		time.Sleep(time.Minute)
 		r.expect(hung, true, "it waits for "+r.member.Member+" at /10.0.0.7")
 
@@ -307,6 +308,7 @@ func TestRebalanceThatDoesNotEndNamesItsMember(t *testing.T) {
 		first.Member = r.member.Member
 		r.member.Generation = r.call(&first).(*call.GroupJoined).Generation
 		r.takePartition()
+		r.commit(call.MinMessages)
 		r.expect(ok, false, "No message is waiting.")
 		for _, m := range must(r.client.GetGroup(r.t.Context(), "g")).GetMembers() {
 			if m.GetSpare() != (m.GetId() == second.Member) {

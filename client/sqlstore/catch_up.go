@@ -32,54 +32,63 @@ type missing struct {
 
 // comparison is of the rows with the broker's cursors.
 type comparison struct {
-	sub          *tapedeckv1.GetSubscriptionResponse
-	behind       []missing
-	hasLag       bool   // or a partition is unavailable
-	givenUpSince uint64 // see given_up.go
+	sub              *tapedeckv1.GetSubscriptionResponse
+	behind           []missing
+	hasGivenUpMarker bool // see given_up.go
 }
-
-// passesGaps reports whether the broker has left out the messages in the gaps on purpose.
-func (c *comparison) passesGaps() bool { return c.sub.GetFilter() != "" || c.givenUpSince > 0 }
 
 // catchUp moves the rows to the broker's cursors, and applies the messages that the database lacks.
 func (w *worker) catchUp(ctx context.Context) error {
 	c, err := w.compare(ctx)
-	if errors.Is(err, errNotStarted) || errors.Is(err, errBehind) {
+	if errors.Is(err, errNotStarted) {
 		return err
 	}
 	if err != nil {
 		return nil //nolint:nilerr // an idle worker outlasts an outage of the broker or the database
 	}
+	if w.s.isKeyOrdered {
+		for _, p := range c.sub.GetPartitions() {
+			_ = w.s.recordGivenUp(ctx, p) // the next check tries again
+		}
+	}
 	isComplete := true
+	unfilled := map[uint32]bool{}
 	for _, m := range c.behind {
 		if m.hasLag && !w.s.isKeyOrdered { // the next delivery finds the gap
+			isComplete = false
 			continue
 		}
-		err := w.catchUpPartition(ctx, m, c.passesGaps())
+		isFilled, err := w.catchUpPartition(ctx, m, w.leftOutOf(ctx, c, m.cursor.Partition, m.from))
 		// After a fence or at a lock, another worker is filling the gap.
 		if err != nil && !errors.Is(err, ErrFenced) && !errors.Is(err, errLocked) && !errors.Is(err, errBlocked) {
 			return err
 		}
+		unfilled[m.cursor.Partition] = !isFilled
 		isComplete = isComplete && err == nil
 	}
+	w.unfilled.Store(&unfilled)
 	if isComplete {
-		_ = w.recordGivenUp(ctx, c) // the next check tries again
+		_ = w.insertGivenUpMarker(ctx, c) // the next check tries again
 	}
 	return nil
 }
 
-func (w *worker) catchUpPartition(ctx context.Context, m missing, passesGaps bool) (err error) {
-	if w.s.isKeyOrdered {
-		return w.catchUpKeyOrdered(ctx, m, passesGaps)
-	}
+// catchUpPartition applies a partition's missing messages, and then moves its row to the broker's cursor.
+func (w *worker) catchUpPartition(ctx context.Context, m missing, left leftOut) (isFilled bool, err error) {
 	end := m.from
-	if !passesGaps {
-		end, err = w.fill(ctx, w.gate.exclusive, m.cursor, m.from)
+	if left.next(m.from) < m.cursor.Offset {
+		err = w.eachGap(ctx, m, func(gap missing) (err error) {
+			end, err = w.fill(ctx, w.gate.exclusive, gap.cursor, gap.from, left)
+			return err
+		})
 	}
-	if err == nil && end < m.cursor.Offset {
+	if err != nil {
+		return false, err
+	}
+	if end < m.cursor.Offset || w.s.isKeyOrdered {
 		err = w.pass(ctx, m.cursor, end, m.cursor.Offset)
 	}
-	return err
+	return true, err
 }
 
 // compare reads the rows after the cursors. An ack follows its commit, so a row is then normally not behind.
@@ -91,17 +100,17 @@ func (w *worker) compare(ctx context.Context) (*comparison, error) {
 	if err := w.start(ctx, sub); err != nil {
 		return nil, err
 	}
-	c := &comparison{sub: sub, hasLag: sub.GetBacklog() == nil}
-	if w.hasFilter.Load() && !w.s.isKeyOrdered {
-		return c, nil
-	}
 	rows, err := w.s.readRows(ctx)
 	if err != nil {
 		return nil, err
 	}
+	c := &comparison{sub: sub}
+	_, c.hasGivenUpMarker = rows[partGivenUp]
+	if w.hasFilter.Load() && !w.s.isKeyOrdered {
+		return c, nil
+	}
 	for _, p := range sub.GetPartitions() {
 		row := rows[int64(p.GetPartition())]
-		c.hasLag = c.hasLag || p.GetLag() > 0
 		if uint64(row.next) < p.GetCursor() {
 			cursor := &client.Message{
 				Topic:      w.s.topic,
@@ -112,11 +121,7 @@ func (w *worker) compare(ctx context.Context) (*comparison, error) {
 			c.behind = append(c.behind, missing{from: uint64(row.next), cursor: cursor, hasLag: p.GetLag() > 0})
 		}
 	}
-	c.givenUpSince = givenUp(sub) - min(givenUp(sub), uint64(rows[partGivenUp].next))
-	if c.givenUpSince == 0 || w.hasFilter.Load() {
-		return c, nil
-	}
-	return c, w.checkGivenUp(ctx, c)
+	return c, nil
 }
 
 // watch catches up until that fails or ctx ends. It runs beside the subscriber, whose end cancels it.

@@ -167,21 +167,6 @@ func (s *Store) raiseRow(ctx context.Context, partition uint32, to uint64) error
 	return nil
 }
 
-// catchUpKeyOrdered moves a partition's row to the broker's cursor. It first applies the messages that the database
-// lacks, unless the broker has left them out on purpose.
-func (w *worker) catchUpKeyOrdered(ctx context.Context, m missing, passesGaps bool) error {
-	if !passesGaps {
-		err := w.eachGap(ctx, m, func(gap missing) error {
-			_, err := w.fill(ctx, w.gate.exclusive, gap.cursor, gap.from)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return w.s.raiseRow(ctx, m.cursor.Partition, m.cursor.Offset)
-}
-
 // eachGap visits the ranges between a row and its cursor that are not applied. In ordered mode, there is only one.
 func (w *worker) eachGap(ctx context.Context, m missing, visit func(missing) error) error {
 	if !w.s.isKeyOrdered {

@@ -56,7 +56,7 @@ func Open(ctx context.Context, c *client.Client, db *sql.DB, cfg Config) (*Store
 //
 // Run also fetches and applies the messages that the broker has passed and the database lacks, as after a restore.
 // It checks for them when it starts and every ten seconds. The handler's error on such a message goes to
-// Config.Blocked and does not end Run. If dead letters are among them, Run ends with an error that says where to seek.
+// Config.Blocked and does not end Run. Dead letters and discarded messages are left out.
 //
 // After Client.Shutdown, Run returns nil. Shutdown waits for a delivered message, and so for the missing ones before
 // it. The work on other missing messages is canceled.
@@ -89,7 +89,11 @@ type worker struct {
 	gate      *gate
 	useful    atomic.Bool // a message was applied or recognized in this membership
 	hasFilter atomic.Bool
-	marker    atomic.Pointer[rowState] // the start marker as last seen
+	// hasAttemptLimit says that nacks would make a message a dead letter.
+	hasAttemptLimit atomic.Bool
+	marker          atomic.Pointer[rowState] // the start marker as last seen
+	// unfilled has the partitions in which the last check has left messages unapplied.
+	unfilled atomic.Pointer[map[uint32]bool]
 }
 
 // run is one membership.
@@ -136,7 +140,9 @@ func (w *worker) deliver(ctx context.Context, messages []*client.Message, stop f
 	case err == nil || ctx.Err() != nil:
 	case errors.Is(err, errLocked):
 		return lockedPause, nil
-	case errors.Is(err, errBlocked):
+	case errors.Is(err, errBlocked) && w.hasAttemptLimit.Load(): // this message is not at fault
+		return checkInterval, nil
+	case errors.Is(err, errBlocked): // the subscription's status then shows the error
 		messages[0].NackWithError(checkInterval, err)
 	case isOfMessage:
 		failed.settle(messages[failed.index])
@@ -150,7 +156,8 @@ func (w *worker) deliver(ctx context.Context, messages []*client.Message, stop f
 
 // look asks whether the subscription has a filter, and whether it is still the one of the rows.
 func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse, error) {
-	r, err := w.c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: w.s.cfg.Subscription})
+	req := &tapedeckv1.GetSubscriptionRequest{Subscription: w.s.cfg.Subscription, IncludeGivenUp: true}
+	r, err := w.c.GetSubscription(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -158,12 +165,16 @@ func (w *worker) look(ctx context.Context) (*tapedeckv1.GetSubscriptionResponse,
 		return nil, fmt.Errorf("subscription %s: %w", w.s.cfg.Subscription, ErrReplaced)
 	}
 	w.hasFilter.Store(r.GetFilter() != "")
+	w.hasAttemptLimit.Store(r.GetMaxDeliveryAttempts() > 0)
 	return r, nil
 }
 
 // handle applies the first messages of a partition, after any missing ones before them.
 func (w *worker) handle(ctx context.Context, messages []*client.Message) (progress, error) {
 	first := messages[0]
+	if w.s.isKeyOrdered && w.isUnfilled(first.Partition) { // a missing message may have the same key
+		return progress{}, errLocked
+	}
 	p, err := w.apply(ctx, w.gate.shared, messages, first.Offset)
 	if errors.Is(err, errNotStarted) {
 		p, err = w.restartAndApply(ctx, messages)
@@ -176,12 +187,16 @@ func (w *worker) handle(ctx context.Context, messages []*client.Message) (progre
 	if err != nil {
 		return progress{}, err
 	}
-	if !c.passesGaps() {
-		if gap.From, err = w.fill(ctx, w.gate.shared, first, gap.From); err != nil {
-			return progress{}, err
-		}
+	end, err := w.fill(ctx, w.gate.shared, first, gap.From, w.leftOutOf(ctx, c, first.Partition, gap.From))
+	if err != nil {
+		return progress{}, err
 	}
-	return w.apply(ctx, w.gate.shared, messages, gap.From) // fill has found no other message before them
+	return w.apply(ctx, w.gate.shared, messages, end) // fill has found no other message before them
+}
+
+func (w *worker) isUnfilled(partition uint32) bool {
+	unfilled := w.unfilled.Load()
+	return unfilled != nil && (*unfilled)[partition]
 }
 
 func (w *worker) restartAndApply(ctx context.Context, messages []*client.Message) (progress, error) {
@@ -216,20 +231,20 @@ func (w *worker) apply(ctx context.Context, enter entry, messages []*client.Mess
 // fill applies [from, to.Offset), which the broker takes for done and the
 // database does not know. What retention took of it is told and left out.
 // It returns the offset from which there is no message for the subscription before to: compaction has
-// removed them, or they were redriven only to another subscription.
-func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from uint64) (uint64, error) {
+// removed them, they were redriven only to another subscription, or they are left out.
+func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from uint64, left leftOut) (uint64, error) {
 	_, name, _ := strings.Cut(w.s.cfg.Subscription, "/")
 	// fetched is ahead of from after a fetch that ends with messages for others.
 	var fetched uint64
-	for count := uint64(1); max(from, fetched) < to.Offset; count = fillAtOnce { // most gaps are empty
-		at := max(from, fetched)
+	for count := uint64(1); left.next(max(from, fetched)) < to.Offset; count = fillAtOnce { // most gaps are empty
+		at := left.next(max(from, fetched))
 		r, err := w.c.Fetch(ctx, client.FetchRequest{Topic: to.Topic, Partition: to.Partition, Offset: at,
 			MaxMessages: uint32(min(to.Offset-at, count)), Wait: fillWait, Subscription: name})
 		var refused *client.Error
 		switch {
 		case errors.As(err, &refused) && refused.Reason == client.ReasonOffsetTooOld && refused.Start > at:
 			start := min(refused.Start, to.Offset)
-			if err := w.skip(ctx, to, from, start); err != nil {
+			if err := w.skip(ctx, to, at, start); err != nil {
 				return 0, err
 			}
 			from = start
@@ -246,7 +261,7 @@ func (w *worker) fill(ctx context.Context, enter entry, to *client.Message, from
 			if m.Offset >= to.Offset {
 				return from, nil
 			}
-			if m.Offset < from {
+			if m.Offset < from || left.next(m.Offset) != m.Offset {
 				continue
 			}
 			m.Generation = to.Generation

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strconv"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 	partForgotten = -2
 	// partCluster has the cluster's ID as its offset. Another cluster gives its subscriptions the same IDs.
 	partCluster = -3
-	// partGivenUp has a count of the broker as its offset; see given_up.go.
+	// partGivenUp says that the broker lists all messages that it has given up beyond the rows; see given_up.go.
 	partGivenUp = -4
 )
 
@@ -63,8 +64,8 @@ func (w *worker) tryStart(ctx context.Context, sub *tapedeckv1.GetSubscriptionRe
 		if row.id == int64(s.cfg.SubscriptionID) {
 			continue
 		}
-		if row.generation != 0 {
-			return fmt.Errorf("subscription %s: %w", s.cfg.Subscription, ErrReplaced)
+		if err := s.checkUnused(ctx, part, row); err != nil {
+			return err
 		}
 		delete(rows, part) // of a deleted subscription, which has applied nothing there
 	}
@@ -99,22 +100,37 @@ func (w *worker) tryStart(ctx context.Context, sub *tapedeckv1.GetSubscriptionRe
 	return w.checkCluster(ctx, nil)
 }
 
-// checkCluster compares the marker partCluster. It adds the markers that rows lacks, as in a table of release 0.7.0.
+// checkUnused fails with ErrReplaced if a deleted subscription has applied messages of a row's partition.
+func (s *Store) checkUnused(ctx context.Context, part int64, row rowState) error {
+	var applied uint64
+	if s.isKeyOrdered { // its row moves only with the next check
+		statements, err := s.statements(ctx, s.db)
+		if err != nil {
+			return err
+		}
+		count := s.db.QueryRowContext(ctx, statements.countApplied, s.cfg.Subscription, part, 0, int64(math.MaxInt64))
+		if err := count.Scan(&applied); err != nil {
+			return fmt.Errorf("count the applied offsets of partition %d: %w", part, err)
+		}
+	}
+	if row.generation != 0 || applied > 0 {
+		return fmt.Errorf("subscription %s: %w", s.cfg.Subscription, ErrReplaced)
+	}
+	return nil
+}
+
+// checkCluster compares the marker partCluster. It adds the marker if rows lacks it, as in a table of release 0.7.0.
 func (w *worker) checkCluster(ctx context.Context, rows map[int64]rowState) error {
 	cluster, err := strconv.ParseUint(w.c.ClusterID(), 16, 64)
 	if err != nil {
 		return fmt.Errorf("read the ID of the cluster: %w", err)
 	}
-	if row, exists := rows[partCluster]; exists && uint64(row.next) != cluster {
-		return fmt.Errorf("subscription %s was in cluster %016x: %w", w.s.cfg.Subscription, uint64(row.next), ErrReplaced)
+	row, exists := rows[partCluster]
+	if !exists {
+		return w.s.insertUnused(ctx, w.s.db, partCluster, cluster)
 	}
-	for part, value := range map[int64]uint64{partCluster: cluster, partGivenUp: 0} {
-		if _, exists := rows[part]; exists {
-			continue
-		}
-		if err := w.s.insertUnused(ctx, w.s.db, part, value); err != nil {
-			return err
-		}
+	if uint64(row.next) != cluster {
+		return fmt.Errorf("subscription %s was in cluster %016x: %w", w.s.cfg.Subscription, uint64(row.next), ErrReplaced)
 	}
 	return nil
 }
@@ -146,6 +162,9 @@ func (s *Store) insertCursors(ctx context.Context, partitions []*tapedeckv1.Subs
 			return fmt.Errorf("remove the unused rows of %s: %w", s.cfg.Subscription, err)
 		}
 		if err := s.insertUnused(ctx, t, partStarted, passed); err != nil {
+			return err
+		}
+		if err := s.insertUnused(ctx, t, partGivenUp, 0); err != nil {
 			return err
 		}
 		if s.isKeyOrdered {

@@ -16,8 +16,8 @@ type statements struct {
 	readAll, removeUnused, raise              string
 
 	// The table of applied messages, for key-ordered subscriptions.
-	createApplied, insertApplied, readApplied, countApplied string
-	removeApplied, pruneApplied, forgetApplied              string
+	createApplied, insertApplied, readApplied, countApplied    string
+	insertIfAbsent, removeApplied, pruneApplied, forgetApplied string
 }
 
 // statements detects the dialect at the first call.
@@ -49,6 +49,8 @@ func newStatements(dialect sqldialect.Dialect, cfg *Config) *statements {
 	bind := func(text string) string { return placeholders.Bind(names.Replace(text)) }
 	const row = " WHERE subscription = ? AND part = ?"
 	const offsets = " FROM {applied}" + row + " AND message_offset >= ? AND message_offset < ?"
+	insertListed := "INSERT INTO {applied} (subscription, part, message_offset) SELECT ?, ?, value FROM " +
+		dialect.ListTable()
 	return &statements{
 		dialect: dialect,
 		create: bind(`CREATE TABLE IF NOT EXISTS {cursor} (
@@ -78,8 +80,9 @@ func newStatements(dialect sqldialect.Dialect, cfg *Config) *statements {
 	message_offset BIGINT NOT NULL,
 	PRIMARY KEY (subscription, part, message_offset)
 )` + options),
-		insertApplied: bind("INSERT INTO {applied} (subscription, part, message_offset) SELECT ?, ?, value FROM " +
-			dialect.ListTable()),
+		insertApplied: bind(insertListed),
+		insertIfAbsent: bind(insertListed + " WHERE NOT EXISTS (SELECT 1 FROM {applied}" + row +
+			" AND message_offset = value)"),
 		readApplied:   bind("SELECT message_offset" + offsets + " ORDER BY message_offset"),
 		countApplied:  bind("SELECT COUNT(*)" + offsets),
 		removeApplied: bind(dialect.DeleteListed("{applied}", "message_offset") + " AND subscription = ? AND part = ?"),

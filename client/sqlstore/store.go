@@ -22,7 +22,8 @@ var (
 	ErrFenced = errors.New("fenced: a later delivery of the partition has been seen")
 	// ErrReplaced: the rows are of an earlier subscription of the same name.
 	ErrReplaced = errors.New("the table has rows of a deleted subscription with this name; " +
-		"call Forget to start at the new subscription's cursors")
+		"seek the new one to the first messages that the database lacks, or it applies the others again, " +
+		"and call Forget")
 	// ErrNacked is the error of Apply if the handler has called Nack or Reject. The transaction was rolled back.
 	ErrNacked = errors.New("the handler has nacked the message")
 )

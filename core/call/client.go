@@ -334,7 +334,10 @@ type (
 	// ListTopicsResult answers ListTopics.
 	ListTopicsResult struct{ Topics []model.Topic }
 	// GetSubscription describes a subscription, freshly.
-	GetSubscription struct{ Subscription string }
+	GetSubscription struct {
+		Subscription string
+		GivenUp      bool // asks for Description.GivenUp, which stays empty before cluster version 8
+	}
 	// GetSubscriptionResult joins definition, coordinator's state and partitions.
 	GetSubscriptionResult struct {
 		Subscription model.Subscription

@@ -212,7 +212,10 @@ type Heartbeat struct {
 }
 
 // Describe asks for the state, linearizably.
-type Describe struct{ Target }
+type Describe struct {
+	Target
+	GivenUp bool // asks for Description.GivenUp; it needs cluster version 8
+}
 
 // MemberState is one member's.
 type MemberState struct {
@@ -255,6 +258,7 @@ type Description struct {
 	Health     Health    // it needs cluster version 6
 	Unhandled  Unhandled // it needs cluster version 7
 	Outcomes   Outcomes  // it needs cluster version 7
+	GivenUp    []GivenUp // by partition, if it was asked for
 }
 
 // Kinds of coordinator calls.

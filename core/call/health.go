@@ -232,7 +232,7 @@ func descriptionFields() tagged.Fields[any] {
 			func(m *MemberState) *bool { return &m.Health.IsBreakerOpen }, (*wire.Codec).Bool),
 		tagged.Each(9, "telling waiting messages from retries", compat.V8, cursors,
 			func(s *CursorState) *Ready { return &s.Ready }, codeReady),
-		unhandledField(), deletedField())
+		unhandledField(), deletedField(), givenUpField())
 }
 
 // Known reports whether the coordinator has filled in the facts. Release 0.7.0 does not while its catalog lags.

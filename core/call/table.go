@@ -318,7 +318,7 @@ func coordinatorRequests() []row {
 			effect: writes, repeatable: never, wait: noWait},
 		{call: is[ListCursors](), kind: 47, since: v1, response: is[KeptCursors](),
 			effect: reads, repeatable: always, wait: noWait},
-		{call: is[Describe](), kind: 42, since: v1, response: is[Description](),
+		{call: is[Describe](), kind: 42, since: v1, response: is[Description](), fields: describeFields(),
 			effect: reads, repeatable: always, wait: noWait},
 		{call: is[ImportCursors](), kind: 105, since: v2, response: is[Moved](),
 			effect: writes, repeatable: always, wait: noWait},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/auth"
 	"github.com/tapedeck/tapedeck/core/call"
+	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/internal/dlq"
 	"github.com/tapedeck/tapedeck/core/internal/reconcile"
 	"github.com/tapedeck/tapedeck/core/kafka/kafkagroup"
@@ -161,7 +162,9 @@ func (g *Gateway) getSubscription(rq *request, c *call.GetSubscription) {
 	}
 	fresh(g, rq, lookSubscription(c.Subscription, named{}), func(f subscribed) {
 		s := f.s
-		askFor(g, rq, s.Coordinator, &call.Describe{Target: g.targetOf(s)}, func(resp *call.Description) {
+		describe := &call.Describe{Target: g.targetOf(s)}
+		describe.GivenUp = c.GivenUp && g.h.Catalog().ClusterVersion() >= compat.V8
+		askFor(g, rq, s.Coordinator, describe, func(resp *call.Description) {
 			g.joinSubscription(rq, f, resp)
 		})
 	})

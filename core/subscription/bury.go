@@ -339,7 +339,7 @@ func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, r
 func (m *Machine) endLetter(h group.Host, st *state.Subscription, p model.Partition, b *burial, lost bool) {
 	mv := st.Partition(p).Move()
 	b.busy = m.propose(h, &state.LetteredCommand{ID: st.ID(), Source: p, Topic: mv.Topic, Target: mv.Partition,
-		Sequence: mv.Sequence, Lost: lost})
+		Sequence: mv.Sequence, Lost: lost, IsRecorded: m.terms(h, st.ID()).statesVerdicts})
 	if !b.busy {
 		b.retryAt = h.Now().Add(commitTime)
 	}

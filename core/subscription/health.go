@@ -39,6 +39,9 @@ func (m *Machine) finishDescribe(h group.Host, w *wait, st *state.Subscription, 
 	m.scope(st).describeHealth(h, resp, &t)
 	m.scope(st).describeLosses(h, resp)
 	m.scope(st).describeOutcomes(h, resp, &t)
+	if req, ok := w.req.(*call.Describe); ok && req.GivenUp {
+		resp.GivenUp = st.GivenUp()
+	}
 	m.finish(h, w, resp, nil)
 }
 

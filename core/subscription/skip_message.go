@@ -17,6 +17,7 @@ func (m *Machine) serveSkip(h group.Host, w *wait, st *state.Subscription, req *
 	}
 	c := &state.SkipMessageCommand{ID: st.ID(), At: state.Place{Partition: req.Partition, Offset: req.Offset},
 		Cause: state.CauseSkipped, Discard: req.Discard, By: req.By, IsCounted: req.Discard, End: req.End}
+	c.IsRecorded = req.Discard && m.terms(h, st.ID()).statesVerdicts
 	for _, r := range req.Messages.All() {
 		c.Messages = append(c.Messages, state.Interval{From: r.From, To: r.To})
 	}

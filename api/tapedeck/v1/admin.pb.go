@@ -2230,10 +2230,12 @@ func (x *CreateSubscriptionResponse) GetWarnings() []string {
 }
 
 type GetSubscriptionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Subscription  string                 `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Subscription string                 `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Asks for each partition's given_up.
+	IncludeGivenUp bool `protobuf:"varint,2,opt,name=include_given_up,json=includeGivenUp,proto3" json:"include_given_up,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetSubscriptionRequest) Reset() {
@@ -2271,6 +2273,13 @@ func (x *GetSubscriptionRequest) GetSubscription() string {
 		return x.Subscription
 	}
 	return ""
+}
+
+func (x *GetSubscriptionRequest) GetIncludeGivenUp() bool {
+	if x != nil {
+		return x.IncludeGivenUp
+	}
+	return false
 }
 
 type GetSubscriptionResponse struct {
@@ -3007,8 +3016,10 @@ type SubscriptionPartition struct {
 	// The estimated time until the backlog reaches the topic's retention_bytes, if publishing continues at its rate.
 	// Set only if that is sooner than retention_left.
 	SizeRetentionLeft *durationpb.Duration `protobuf:"bytes,16,opt,name=size_retention_left,json=sizeRetentionLeft,proto3" json:"size_retention_left,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Set with include_given_up, from cluster version 8 on.
+	GivenUp       *GivenUpMessages `protobuf:"bytes,17,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscriptionPartition) Reset() {
@@ -3146,6 +3157,70 @@ func (x *SubscriptionPartition) GetSizeRetentionLeft() *durationpb.Duration {
 	return nil
 }
 
+func (x *SubscriptionPartition) GetGivenUp() *GivenUpMessages {
+	if x != nil {
+		return x.GivenUp
+	}
+	return nil
+}
+
+// GivenUpMessages lists the messages that a subscription has dead-lettered, or discarded by a skip, from cluster
+// version 8 on. A consumer that stores its own offsets can thus tell them from messages that its store has lost.
+// A seek removes the offsets that it delivers again.
+type GivenUpMessages struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In ascending order. A subscription keeps 10,000, divided among its partitions, but at least 16 for each.
+	Ranges []*GivenUpMessages_Range `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// The ranges below this offset are no longer remembered.
+	CompleteFrom  uint64 `protobuf:"varint,2,opt,name=complete_from,json=completeFrom,proto3" json:"complete_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GivenUpMessages) Reset() {
+	*x = GivenUpMessages{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GivenUpMessages) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GivenUpMessages) ProtoMessage() {}
+
+func (x *GivenUpMessages) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GivenUpMessages.ProtoReflect.Descriptor instead.
+func (*GivenUpMessages) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *GivenUpMessages) GetRanges() []*GivenUpMessages_Range {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *GivenUpMessages) GetCompleteFrom() uint64 {
+	if x != nil {
+		return x.CompleteFrom
+	}
+	return 0
+}
+
 type ListSubscriptionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If empty, list the subscriptions of all topics.
@@ -3160,7 +3235,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3247,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[25]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3260,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListSubscriptionsRequest) GetTopic() string {
@@ -3221,7 +3296,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3308,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[26]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3321,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -3322,7 +3397,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3334,7 +3409,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[27]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3347,7 +3422,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -3665,7 +3740,7 @@ type UpdateSubscriptionRequest struct {
 
 func (x *UpdateSubscriptionRequest) Reset() {
 	*x = UpdateSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3752,7 @@ func (x *UpdateSubscriptionRequest) String() string {
 func (*UpdateSubscriptionRequest) ProtoMessage() {}
 
 func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[28]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3765,7 @@ func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateSubscriptionRequest) GetSubscription() string {
@@ -3830,7 +3905,7 @@ type UpdateSubscriptionResponse struct {
 
 func (x *UpdateSubscriptionResponse) Reset() {
 	*x = UpdateSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3917,7 @@ func (x *UpdateSubscriptionResponse) String() string {
 func (*UpdateSubscriptionResponse) ProtoMessage() {}
 
 func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[29]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3930,7 @@ func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UpdateSubscriptionResponse) GetMapVersion() uint64 {
@@ -3881,7 +3956,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +3968,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[30]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +3981,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() string {
@@ -3925,7 +4000,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3937,7 +4012,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[31]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3950,7 +4025,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteSubscriptionResponse) GetMapVersion() uint64 {
@@ -3972,7 +4047,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4059,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[32]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4072,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateSnapshotRequest) GetSubscription() string {
@@ -4023,7 +4098,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4110,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[33]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4123,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -4071,7 +4146,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4083,7 +4158,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[34]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4096,7 +4171,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListSnapshotsRequest) GetSubscription() string {
@@ -4131,7 +4206,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4218,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[35]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4231,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -4186,7 +4261,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4273,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[36]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4286,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Snapshot) GetName() string {
@@ -4245,7 +4320,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4332,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[37]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4345,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteSnapshotRequest) GetSubscription() string {
@@ -4295,7 +4370,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4382,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[38]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4395,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 type GetClusterRequest struct {
@@ -4343,7 +4418,7 @@ type GetClusterRequest struct {
 
 func (x *GetClusterRequest) Reset() {
 	*x = GetClusterRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4430,7 @@ func (x *GetClusterRequest) String() string {
 func (*GetClusterRequest) ProtoMessage() {}
 
 func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[39]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4443,7 @@ func (x *GetClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetClusterRequest) GetNode() string {
@@ -4447,7 +4522,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4534,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[40]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4547,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetClusterResponse) GetSelf() string {
@@ -4599,7 +4674,7 @@ type CutLink struct {
 
 func (x *CutLink) Reset() {
 	*x = CutLink{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4686,7 @@ func (x *CutLink) String() string {
 func (*CutLink) ProtoMessage() {}
 
 func (x *CutLink) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[41]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4699,7 @@ func (x *CutLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutLink.ProtoReflect.Descriptor instead.
 func (*CutLink) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CutLink) GetNode() string {
@@ -4653,7 +4728,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4665,7 +4740,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[42]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4678,7 +4753,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DiskUsage) GetFreeBytes() uint64 {
@@ -4737,7 +4812,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4824,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[43]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4837,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -4912,7 +4987,7 @@ type GroupInfo struct {
 
 func (x *GroupInfo) Reset() {
 	*x = GroupInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4924,7 +4999,7 @@ func (x *GroupInfo) String() string {
 func (*GroupInfo) ProtoMessage() {}
 
 func (x *GroupInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[44]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4937,7 +5012,7 @@ func (x *GroupInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
 func (*GroupInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GroupInfo) GetId() uint64 {
@@ -5060,7 +5135,7 @@ type ReplicaInfo struct {
 
 func (x *ReplicaInfo) Reset() {
 	*x = ReplicaInfo{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5147,7 @@ func (x *ReplicaInfo) String() string {
 func (*ReplicaInfo) ProtoMessage() {}
 
 func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[45]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5160,7 @@ func (x *ReplicaInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInfo.ProtoReflect.Descriptor instead.
 func (*ReplicaInfo) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReplicaInfo) GetId() uint64 {
@@ -5128,7 +5203,7 @@ type MovePartitionRequest struct {
 
 func (x *MovePartitionRequest) Reset() {
 	*x = MovePartitionRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5215,7 @@ func (x *MovePartitionRequest) String() string {
 func (*MovePartitionRequest) ProtoMessage() {}
 
 func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[46]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5153,7 +5228,7 @@ func (x *MovePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionRequest.ProtoReflect.Descriptor instead.
 func (*MovePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MovePartitionRequest) GetTopic() string {
@@ -5192,7 +5267,7 @@ type MovePartitionResponse struct {
 
 func (x *MovePartitionResponse) Reset() {
 	*x = MovePartitionResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5204,7 +5279,7 @@ func (x *MovePartitionResponse) String() string {
 func (*MovePartitionResponse) ProtoMessage() {}
 
 func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[47]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5217,7 +5292,7 @@ func (x *MovePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovePartitionResponse.ProtoReflect.Descriptor instead.
 func (*MovePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 type TransferLeaderRequest struct {
@@ -5231,7 +5306,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5243,7 +5318,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[48]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5256,7 +5331,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -5288,7 +5363,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5375,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[49]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5388,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 type DrainNodeRequest struct {
@@ -5327,7 +5402,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5339,7 +5414,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[50]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5352,7 +5427,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -5377,7 +5452,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5464,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[51]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5477,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 type RemoveNodeRequest struct {
@@ -5414,7 +5489,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5426,7 +5501,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[52]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5439,7 +5514,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -5457,7 +5532,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5544,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[53]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5557,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 type RebuildNodeRequest struct {
@@ -5494,7 +5569,7 @@ type RebuildNodeRequest struct {
 
 func (x *RebuildNodeRequest) Reset() {
 	*x = RebuildNodeRequest{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5581,7 @@ func (x *RebuildNodeRequest) String() string {
 func (*RebuildNodeRequest) ProtoMessage() {}
 
 func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[54]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +5594,7 @@ func (x *RebuildNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeRequest.ProtoReflect.Descriptor instead.
 func (*RebuildNodeRequest) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RebuildNodeRequest) GetNode() string {
@@ -5537,7 +5612,7 @@ type RebuildNodeResponse struct {
 
 func (x *RebuildNodeResponse) Reset() {
 	*x = RebuildNodeResponse{}
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5549,7 +5624,7 @@ func (x *RebuildNodeResponse) String() string {
 func (*RebuildNodeResponse) ProtoMessage() {}
 
 func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tapedeck_v1_admin_proto_msgTypes[55]
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5562,7 +5637,60 @@ func (x *RebuildNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildNodeResponse.ProtoReflect.Descriptor instead.
 func (*RebuildNodeResponse) Descriptor() ([]byte, []int) {
-	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{56}
+}
+
+// Range is the offsets [from, to).
+type GivenUpMessages_Range struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            uint64                 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GivenUpMessages_Range) Reset() {
+	*x = GivenUpMessages_Range{}
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GivenUpMessages_Range) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GivenUpMessages_Range) ProtoMessage() {}
+
+func (x *GivenUpMessages_Range) ProtoReflect() protoreflect.Message {
+	mi := &file_tapedeck_v1_admin_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GivenUpMessages_Range.ProtoReflect.Descriptor instead.
+func (*GivenUpMessages_Range) Descriptor() ([]byte, []int) {
+	return file_tapedeck_v1_admin_proto_rawDescGZIP(), []int{25, 0}
+}
+
+func (x *GivenUpMessages_Range) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *GivenUpMessages_Range) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
 }
 
 var File_tapedeck_v1_admin_proto protoreflect.FileDescriptor
@@ -5794,9 +5922,10 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x05start\"a\n" +
 	"\x1aCreateSubscriptionResponse\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\x04R\x0esubscriptionId\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"<\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"f\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"\xe5\x14\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12(\n" +
+	"\x10include_given_up\x18\x02 \x01(\bR\x0eincludeGivenUp\"\xe5\x14\n" +
 	"\x17GetSubscriptionResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -5889,7 +6018,7 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\x0eclient_version\x18\t \x01(\tR\rclientVersion\x12\x14\n" +
 	"\x05spare\x18\n" +
 	" \x01(\bR\x05spare\x124\n" +
-	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\x97\x05\n" +
+	"\tdiagnosis\x18\v \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\"\xd0\x05\n" +
 	"\x15SubscriptionPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12%\n" +
@@ -5906,7 +6035,14 @@ const file_tapedeck_v1_admin_proto_rawDesc = "" +
 	"\rredelivery_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\fredeliveryIn\x12*\n" +
 	"\x04gaps\x18\x0e \x03(\v2\x16.tapedeck.v1.OffsetGapR\x04gaps\x124\n" +
 	"\tdiagnosis\x18\x0f \x01(\v2\x16.tapedeck.v1.DiagnosisR\tdiagnosis\x12I\n" +
-	"\x13size_retention_left\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x11sizeRetentionLeft\"l\n" +
+	"\x13size_retention_left\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x11sizeRetentionLeft\x127\n" +
+	"\bgiven_up\x18\x11 \x01(\v2\x1c.tapedeck.v1.GivenUpMessagesR\agivenUp\"\x9f\x01\n" +
+	"\x0fGivenUpMessages\x12:\n" +
+	"\x06ranges\x18\x01 \x03(\v2\".tapedeck.v1.GivenUpMessages.RangeR\x06ranges\x12#\n" +
+	"\rcomplete_from\x18\x02 \x01(\x04R\fcompleteFrom\x1a+\n" +
+	"\x05Range\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\"l\n" +
 	"\x18ListSubscriptionsRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -6185,7 +6321,7 @@ func file_tapedeck_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_tapedeck_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_tapedeck_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(CleanupPolicy)(0),                 // 0: tapedeck.v1.CleanupPolicy
 	(Mode)(0),                          // 1: tapedeck.v1.Mode
@@ -6215,240 +6351,244 @@ var file_tapedeck_v1_admin_proto_goTypes = []any{
 	(*MessageCount)(nil),               // 25: tapedeck.v1.MessageCount
 	(*MemberInfo)(nil),                 // 26: tapedeck.v1.MemberInfo
 	(*SubscriptionPartition)(nil),      // 27: tapedeck.v1.SubscriptionPartition
-	(*ListSubscriptionsRequest)(nil),   // 28: tapedeck.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 29: tapedeck.v1.ListSubscriptionsResponse
-	(*Subscription)(nil),               // 30: tapedeck.v1.Subscription
-	(*UpdateSubscriptionRequest)(nil),  // 31: tapedeck.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 32: tapedeck.v1.UpdateSubscriptionResponse
-	(*DeleteSubscriptionRequest)(nil),  // 33: tapedeck.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 34: tapedeck.v1.DeleteSubscriptionResponse
-	(*CreateSnapshotRequest)(nil),      // 35: tapedeck.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),     // 36: tapedeck.v1.CreateSnapshotResponse
-	(*ListSnapshotsRequest)(nil),       // 37: tapedeck.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),      // 38: tapedeck.v1.ListSnapshotsResponse
-	(*Snapshot)(nil),                   // 39: tapedeck.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),      // 40: tapedeck.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),     // 41: tapedeck.v1.DeleteSnapshotResponse
-	(*GetClusterRequest)(nil),          // 42: tapedeck.v1.GetClusterRequest
-	(*GetClusterResponse)(nil),         // 43: tapedeck.v1.GetClusterResponse
-	(*CutLink)(nil),                    // 44: tapedeck.v1.CutLink
-	(*DiskUsage)(nil),                  // 45: tapedeck.v1.DiskUsage
-	(*NodeInfo)(nil),                   // 46: tapedeck.v1.NodeInfo
-	(*GroupInfo)(nil),                  // 47: tapedeck.v1.GroupInfo
-	(*ReplicaInfo)(nil),                // 48: tapedeck.v1.ReplicaInfo
-	(*MovePartitionRequest)(nil),       // 49: tapedeck.v1.MovePartitionRequest
-	(*MovePartitionResponse)(nil),      // 50: tapedeck.v1.MovePartitionResponse
-	(*TransferLeaderRequest)(nil),      // 51: tapedeck.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 52: tapedeck.v1.TransferLeaderResponse
-	(*DrainNodeRequest)(nil),           // 53: tapedeck.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 54: tapedeck.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 55: tapedeck.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 56: tapedeck.v1.RemoveNodeResponse
-	(*RebuildNodeRequest)(nil),         // 57: tapedeck.v1.RebuildNodeRequest
-	(*RebuildNodeResponse)(nil),        // 58: tapedeck.v1.RebuildNodeResponse
-	nil,                                // 59: tapedeck.v1.GetTopicResponse.LabelsEntry
-	nil,                                // 60: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	nil,                                // 61: tapedeck.v1.Topic.LabelsEntry
-	nil,                                // 62: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	nil,                                // 63: tapedeck.v1.Subscription.LabelsEntry
-	(*durationpb.Duration)(nil),        // 64: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 65: google.protobuf.Timestamp
-	(KeyHash)(0),                       // 66: tapedeck.v1.KeyHash
-	(*status.Status)(nil),              // 67: google.rpc.Status
-	(*emptypb.Empty)(nil),              // 68: google.protobuf.Empty
-	(*PushConfig)(nil),                 // 69: tapedeck.v1.PushConfig
-	(*PushSettings)(nil),               // 70: tapedeck.v1.PushSettings
-	(*PushStatus)(nil),                 // 71: tapedeck.v1.PushStatus
-	(*Diagnosis)(nil),                  // 72: tapedeck.v1.Diagnosis
-	(*Pause)(nil),                      // 73: tapedeck.v1.Pause
-	(*BreakerStatus)(nil),              // 74: tapedeck.v1.BreakerStatus
-	(*ConsumerRefusal)(nil),            // 75: tapedeck.v1.ConsumerRefusal
-	(*DeadLetterBacklog)(nil),          // 76: tapedeck.v1.DeadLetterBacklog
-	(*LostMessages)(nil),               // 77: tapedeck.v1.LostMessages
-	(*SeekCursor)(nil),                 // 78: tapedeck.v1.SeekCursor
-	(AlarmScope)(0),                    // 79: tapedeck.v1.AlarmScope
-	(*NodePush)(nil),                   // 80: tapedeck.v1.NodePush
-	(*AlarmReport)(nil),                // 81: tapedeck.v1.AlarmReport
-	(GroupHealth)(0),                   // 82: tapedeck.v1.GroupHealth
+	(*GivenUpMessages)(nil),            // 28: tapedeck.v1.GivenUpMessages
+	(*ListSubscriptionsRequest)(nil),   // 29: tapedeck.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 30: tapedeck.v1.ListSubscriptionsResponse
+	(*Subscription)(nil),               // 31: tapedeck.v1.Subscription
+	(*UpdateSubscriptionRequest)(nil),  // 32: tapedeck.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 33: tapedeck.v1.UpdateSubscriptionResponse
+	(*DeleteSubscriptionRequest)(nil),  // 34: tapedeck.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 35: tapedeck.v1.DeleteSubscriptionResponse
+	(*CreateSnapshotRequest)(nil),      // 36: tapedeck.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),     // 37: tapedeck.v1.CreateSnapshotResponse
+	(*ListSnapshotsRequest)(nil),       // 38: tapedeck.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),      // 39: tapedeck.v1.ListSnapshotsResponse
+	(*Snapshot)(nil),                   // 40: tapedeck.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),      // 41: tapedeck.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),     // 42: tapedeck.v1.DeleteSnapshotResponse
+	(*GetClusterRequest)(nil),          // 43: tapedeck.v1.GetClusterRequest
+	(*GetClusterResponse)(nil),         // 44: tapedeck.v1.GetClusterResponse
+	(*CutLink)(nil),                    // 45: tapedeck.v1.CutLink
+	(*DiskUsage)(nil),                  // 46: tapedeck.v1.DiskUsage
+	(*NodeInfo)(nil),                   // 47: tapedeck.v1.NodeInfo
+	(*GroupInfo)(nil),                  // 48: tapedeck.v1.GroupInfo
+	(*ReplicaInfo)(nil),                // 49: tapedeck.v1.ReplicaInfo
+	(*MovePartitionRequest)(nil),       // 50: tapedeck.v1.MovePartitionRequest
+	(*MovePartitionResponse)(nil),      // 51: tapedeck.v1.MovePartitionResponse
+	(*TransferLeaderRequest)(nil),      // 52: tapedeck.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 53: tapedeck.v1.TransferLeaderResponse
+	(*DrainNodeRequest)(nil),           // 54: tapedeck.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 55: tapedeck.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 56: tapedeck.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 57: tapedeck.v1.RemoveNodeResponse
+	(*RebuildNodeRequest)(nil),         // 58: tapedeck.v1.RebuildNodeRequest
+	(*RebuildNodeResponse)(nil),        // 59: tapedeck.v1.RebuildNodeResponse
+	nil,                                // 60: tapedeck.v1.GetTopicResponse.LabelsEntry
+	nil,                                // 61: tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	nil,                                // 62: tapedeck.v1.Topic.LabelsEntry
+	nil,                                // 63: tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	(*GivenUpMessages_Range)(nil),      // 64: tapedeck.v1.GivenUpMessages.Range
+	nil,                                // 65: tapedeck.v1.Subscription.LabelsEntry
+	(*durationpb.Duration)(nil),        // 66: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 67: google.protobuf.Timestamp
+	(KeyHash)(0),                       // 68: tapedeck.v1.KeyHash
+	(*status.Status)(nil),              // 69: google.rpc.Status
+	(*emptypb.Empty)(nil),              // 70: google.protobuf.Empty
+	(*PushConfig)(nil),                 // 71: tapedeck.v1.PushConfig
+	(*PushSettings)(nil),               // 72: tapedeck.v1.PushSettings
+	(*PushStatus)(nil),                 // 73: tapedeck.v1.PushStatus
+	(*Diagnosis)(nil),                  // 74: tapedeck.v1.Diagnosis
+	(*Pause)(nil),                      // 75: tapedeck.v1.Pause
+	(*BreakerStatus)(nil),              // 76: tapedeck.v1.BreakerStatus
+	(*ConsumerRefusal)(nil),            // 77: tapedeck.v1.ConsumerRefusal
+	(*DeadLetterBacklog)(nil),          // 78: tapedeck.v1.DeadLetterBacklog
+	(*LostMessages)(nil),               // 79: tapedeck.v1.LostMessages
+	(*SeekCursor)(nil),                 // 80: tapedeck.v1.SeekCursor
+	(AlarmScope)(0),                    // 81: tapedeck.v1.AlarmScope
+	(*NodePush)(nil),                   // 82: tapedeck.v1.NodePush
+	(*AlarmReport)(nil),                // 83: tapedeck.v1.AlarmReport
+	(GroupHealth)(0),                   // 84: tapedeck.v1.GroupHealth
 }
 var file_tapedeck_v1_admin_proto_depIdxs = []int32{
-	64,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	64,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	66,  // 0: tapedeck.v1.CreateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	66,  // 1: tapedeck.v1.CreateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 2: tapedeck.v1.CreateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	64,  // 3: tapedeck.v1.CreateTopicRequest.id_window:type_name -> google.protobuf.Duration
+	66,  // 3: tapedeck.v1.CreateTopicRequest.id_window:type_name -> google.protobuf.Duration
 	0,   // 4: tapedeck.v1.Cleanup.policy:type_name -> tapedeck.v1.CleanupPolicy
-	64,  // 5: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
-	64,  // 6: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
-	64,  // 7: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
-	65,  // 8: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
-	65,  // 9: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
-	64,  // 10: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
-	64,  // 11: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
-	65,  // 12: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
+	66,  // 5: tapedeck.v1.Cleanup.tombstone_retention:type_name -> google.protobuf.Duration
+	66,  // 6: tapedeck.v1.Cleanup.min_compaction_lag:type_name -> google.protobuf.Duration
+	66,  // 7: tapedeck.v1.Cleanup.max_compaction_lag:type_name -> google.protobuf.Duration
+	67,  // 8: tapedeck.v1.GetTopicRequest.time:type_name -> google.protobuf.Timestamp
+	67,  // 9: tapedeck.v1.GetTopicRequest.event_time:type_name -> google.protobuf.Timestamp
+	66,  // 10: tapedeck.v1.GetTopicResponse.retention_time:type_name -> google.protobuf.Duration
+	66,  // 11: tapedeck.v1.GetTopicResponse.local_retention_time:type_name -> google.protobuf.Duration
+	67,  // 12: tapedeck.v1.GetTopicResponse.create_time:type_name -> google.protobuf.Timestamp
 	8,   // 13: tapedeck.v1.GetTopicResponse.partitions:type_name -> tapedeck.v1.PartitionInfo
 	13,  // 14: tapedeck.v1.GetTopicResponse.durability:type_name -> tapedeck.v1.Durability
 	11,  // 15: tapedeck.v1.GetTopicResponse.tiering:type_name -> tapedeck.v1.TopicTiering
-	59,  // 16: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
-	64,  // 17: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
+	60,  // 16: tapedeck.v1.GetTopicResponse.labels:type_name -> tapedeck.v1.GetTopicResponse.LabelsEntry
+	66,  // 17: tapedeck.v1.GetTopicResponse.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 18: tapedeck.v1.GetTopicResponse.cleanup:type_name -> tapedeck.v1.Cleanup
 	8,   // 19: tapedeck.v1.GetTopicResponse.scheduled:type_name -> tapedeck.v1.PartitionInfo
-	60,  // 20: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
-	66,  // 21: tapedeck.v1.GetTopicResponse.key_hash:type_name -> tapedeck.v1.KeyHash
-	64,  // 22: tapedeck.v1.GetTopicResponse.id_window:type_name -> google.protobuf.Duration
-	67,  // 23: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
+	61,  // 20: tapedeck.v1.GetTopicResponse.unused_kafka_config:type_name -> tapedeck.v1.GetTopicResponse.UnusedKafkaConfigEntry
+	68,  // 21: tapedeck.v1.GetTopicResponse.key_hash:type_name -> tapedeck.v1.KeyHash
+	66,  // 22: tapedeck.v1.GetTopicResponse.id_window:type_name -> google.protobuf.Duration
+	69,  // 23: tapedeck.v1.PartitionInfo.error:type_name -> google.rpc.Status
 	12,  // 24: tapedeck.v1.PartitionInfo.tiering:type_name -> tapedeck.v1.PartitionTiering
 	10,  // 25: tapedeck.v1.PartitionInfo.compaction:type_name -> tapedeck.v1.PartitionCompaction
 	9,   // 26: tapedeck.v1.PartitionInfo.gaps:type_name -> tapedeck.v1.OffsetGap
-	64,  // 27: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
-	64,  // 28: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
+	66,  // 27: tapedeck.v1.PartitionCompaction.stalled_for:type_name -> google.protobuf.Duration
+	66,  // 28: tapedeck.v1.TopicTiering.local_retention_time:type_name -> google.protobuf.Duration
 	16,  // 29: tapedeck.v1.ListTopicsResponse.topics:type_name -> tapedeck.v1.Topic
-	64,  // 30: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
-	64,  // 31: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
-	65,  // 32: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
-	61,  // 33: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
-	64,  // 34: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
+	66,  // 30: tapedeck.v1.Topic.retention_time:type_name -> google.protobuf.Duration
+	66,  // 31: tapedeck.v1.Topic.local_retention_time:type_name -> google.protobuf.Duration
+	67,  // 32: tapedeck.v1.Topic.create_time:type_name -> google.protobuf.Timestamp
+	62,  // 33: tapedeck.v1.Topic.labels:type_name -> tapedeck.v1.Topic.LabelsEntry
+	66,  // 34: tapedeck.v1.Topic.extended_retention_time:type_name -> google.protobuf.Duration
 	4,   // 35: tapedeck.v1.Topic.cleanup:type_name -> tapedeck.v1.Cleanup
-	66,  // 36: tapedeck.v1.Topic.key_hash:type_name -> tapedeck.v1.KeyHash
-	64,  // 37: tapedeck.v1.Topic.id_window:type_name -> google.protobuf.Duration
-	64,  // 38: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
-	64,  // 39: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
+	68,  // 36: tapedeck.v1.Topic.key_hash:type_name -> tapedeck.v1.KeyHash
+	66,  // 37: tapedeck.v1.Topic.id_window:type_name -> google.protobuf.Duration
+	66,  // 38: tapedeck.v1.UpdateTopicRequest.retention_time:type_name -> google.protobuf.Duration
+	66,  // 39: tapedeck.v1.UpdateTopicRequest.local_retention_time:type_name -> google.protobuf.Duration
 	4,   // 40: tapedeck.v1.UpdateTopicRequest.cleanup:type_name -> tapedeck.v1.Cleanup
-	64,  // 41: tapedeck.v1.UpdateTopicRequest.id_window:type_name -> google.protobuf.Duration
-	68,  // 42: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
-	68,  // 43: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
-	65,  // 44: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
-	65,  // 45: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
+	66,  // 41: tapedeck.v1.UpdateTopicRequest.id_window:type_name -> google.protobuf.Duration
+	70,  // 42: tapedeck.v1.CreateSubscriptionRequest.earliest:type_name -> google.protobuf.Empty
+	70,  // 43: tapedeck.v1.CreateSubscriptionRequest.latest:type_name -> google.protobuf.Empty
+	67,  // 44: tapedeck.v1.CreateSubscriptionRequest.time:type_name -> google.protobuf.Timestamp
+	67,  // 45: tapedeck.v1.CreateSubscriptionRequest.event_time:type_name -> google.protobuf.Timestamp
 	1,   // 46: tapedeck.v1.CreateSubscriptionRequest.mode:type_name -> tapedeck.v1.Mode
-	64,  // 47: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 48: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 49: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 50: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 51: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	69,  // 52: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 53: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 54: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	68,  // 55: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
-	68,  // 56: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
-	65,  // 57: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
-	65,  // 58: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
+	66,  // 47: tapedeck.v1.CreateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	66,  // 48: tapedeck.v1.CreateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	66,  // 49: tapedeck.v1.CreateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	66,  // 50: tapedeck.v1.CreateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	66,  // 51: tapedeck.v1.CreateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	71,  // 52: tapedeck.v1.CreateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	66,  // 53: tapedeck.v1.CreateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	66,  // 54: tapedeck.v1.CreateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	70,  // 55: tapedeck.v1.GetSubscriptionResponse.earliest:type_name -> google.protobuf.Empty
+	70,  // 56: tapedeck.v1.GetSubscriptionResponse.latest:type_name -> google.protobuf.Empty
+	67,  // 57: tapedeck.v1.GetSubscriptionResponse.time:type_name -> google.protobuf.Timestamp
+	67,  // 58: tapedeck.v1.GetSubscriptionResponse.event_time:type_name -> google.protobuf.Timestamp
 	1,   // 59: tapedeck.v1.GetSubscriptionResponse.mode:type_name -> tapedeck.v1.Mode
-	64,  // 60: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 61: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 62: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 63: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 64: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 65: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
+	66,  // 60: tapedeck.v1.GetSubscriptionResponse.ack_deadline:type_name -> google.protobuf.Duration
+	66,  // 61: tapedeck.v1.GetSubscriptionResponse.session_timeout:type_name -> google.protobuf.Duration
+	66,  // 62: tapedeck.v1.GetSubscriptionResponse.min_backoff:type_name -> google.protobuf.Duration
+	66,  // 63: tapedeck.v1.GetSubscriptionResponse.max_backoff:type_name -> google.protobuf.Duration
+	66,  // 64: tapedeck.v1.GetSubscriptionResponse.expire_when_unused_in:type_name -> google.protobuf.Duration
+	67,  // 65: tapedeck.v1.GetSubscriptionResponse.create_time:type_name -> google.protobuf.Timestamp
 	26,  // 66: tapedeck.v1.GetSubscriptionResponse.members:type_name -> tapedeck.v1.MemberInfo
 	27,  // 67: tapedeck.v1.GetSubscriptionResponse.partitions:type_name -> tapedeck.v1.SubscriptionPartition
-	64,  // 68: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
-	64,  // 69: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
-	62,  // 70: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
-	64,  // 71: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
-	70,  // 72: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
-	71,  // 73: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
-	64,  // 74: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
-	72,  // 75: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	73,  // 76: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
-	74,  // 77: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
-	64,  // 78: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
-	75,  // 79: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	76,  // 80: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
+	66,  // 68: tapedeck.v1.GetSubscriptionResponse.expires_in:type_name -> google.protobuf.Duration
+	66,  // 69: tapedeck.v1.GetSubscriptionResponse.oldest_unacked_age:type_name -> google.protobuf.Duration
+	63,  // 70: tapedeck.v1.GetSubscriptionResponse.labels:type_name -> tapedeck.v1.GetSubscriptionResponse.LabelsEntry
+	66,  // 71: tapedeck.v1.GetSubscriptionResponse.min_retention_time:type_name -> google.protobuf.Duration
+	72,  // 72: tapedeck.v1.GetSubscriptionResponse.push:type_name -> tapedeck.v1.PushSettings
+	73,  // 73: tapedeck.v1.GetSubscriptionResponse.push_status:type_name -> tapedeck.v1.PushStatus
+	66,  // 74: tapedeck.v1.GetSubscriptionResponse.stuck_after:type_name -> google.protobuf.Duration
+	74,  // 75: tapedeck.v1.GetSubscriptionResponse.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	75,  // 76: tapedeck.v1.GetSubscriptionResponse.pause:type_name -> tapedeck.v1.Pause
+	76,  // 77: tapedeck.v1.GetSubscriptionResponse.breaker:type_name -> tapedeck.v1.BreakerStatus
+	66,  // 78: tapedeck.v1.GetSubscriptionResponse.max_backlog_wait:type_name -> google.protobuf.Duration
+	77,  // 79: tapedeck.v1.GetSubscriptionResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	78,  // 80: tapedeck.v1.GetSubscriptionResponse.dead_letter_backlog:type_name -> tapedeck.v1.DeadLetterBacklog
 	25,  // 81: tapedeck.v1.GetSubscriptionResponse.backlog:type_name -> tapedeck.v1.MessageCount
-	77,  // 82: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
-	65,  // 83: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
-	64,  // 84: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
-	72,  // 85: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 86: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
-	64,  // 87: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
-	67,  // 88: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
-	64,  // 89: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
+	79,  // 82: tapedeck.v1.GetSubscriptionResponse.losses:type_name -> tapedeck.v1.LostMessages
+	67,  // 83: tapedeck.v1.MemberInfo.last_seen:type_name -> google.protobuf.Timestamp
+	66,  // 84: tapedeck.v1.MemberInfo.stalled_for:type_name -> google.protobuf.Duration
+	74,  // 85: tapedeck.v1.MemberInfo.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	66,  // 86: tapedeck.v1.SubscriptionPartition.oldest_unacked_age:type_name -> google.protobuf.Duration
+	66,  // 87: tapedeck.v1.SubscriptionPartition.retention_left:type_name -> google.protobuf.Duration
+	69,  // 88: tapedeck.v1.SubscriptionPartition.error:type_name -> google.rpc.Status
+	66,  // 89: tapedeck.v1.SubscriptionPartition.redelivery_in:type_name -> google.protobuf.Duration
 	9,   // 90: tapedeck.v1.SubscriptionPartition.gaps:type_name -> tapedeck.v1.OffsetGap
-	72,  // 91: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
-	64,  // 92: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
-	30,  // 93: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
-	68,  // 94: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
-	68,  // 95: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
-	65,  // 96: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
-	65,  // 97: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
-	1,   // 98: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
-	64,  // 99: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 100: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 101: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 102: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 103: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
-	65,  // 104: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	63,  // 105: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
-	64,  // 106: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
-	70,  // 107: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
-	64,  // 108: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 109: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
-	64,  // 110: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
-	64,  // 111: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
-	64,  // 112: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
-	64,  // 113: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
-	64,  // 114: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
-	69,  // 115: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
-	64,  // 116: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
-	64,  // 117: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
-	39,  // 118: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
-	39,  // 119: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
-	65,  // 120: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
-	78,  // 121: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
-	79,  // 122: tapedeck.v1.GetClusterRequest.alarm_scope:type_name -> tapedeck.v1.AlarmScope
-	46,  // 123: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
-	47,  // 124: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
-	45,  // 125: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
-	80,  // 126: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
-	65,  // 127: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
-	75,  // 128: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
-	44,  // 129: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
-	81,  // 130: tapedeck.v1.GetClusterResponse.alarm_report:type_name -> tapedeck.v1.AlarmReport
-	2,   // 131: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
-	48,  // 132: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
-	82,  // 133: tapedeck.v1.GroupInfo.health:type_name -> tapedeck.v1.GroupHealth
-	3,   // 134: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
-	6,   // 135: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
-	14,  // 136: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
-	17,  // 137: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
-	19,  // 138: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
-	21,  // 139: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
-	23,  // 140: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
-	28,  // 141: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
-	31,  // 142: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
-	33,  // 143: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
-	35,  // 144: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
-	37,  // 145: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
-	40,  // 146: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
-	42,  // 147: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
-	49,  // 148: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
-	51,  // 149: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
-	53,  // 150: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
-	55,  // 151: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
-	57,  // 152: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
-	5,   // 153: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
-	7,   // 154: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
-	15,  // 155: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
-	18,  // 156: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
-	20,  // 157: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
-	22,  // 158: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
-	24,  // 159: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
-	29,  // 160: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
-	32,  // 161: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
-	34,  // 162: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
-	36,  // 163: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
-	38,  // 164: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
-	41,  // 165: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
-	43,  // 166: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
-	50,  // 167: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
-	52,  // 168: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
-	54,  // 169: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
-	56,  // 170: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
-	58,  // 171: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
-	153, // [153:172] is the sub-list for method output_type
-	134, // [134:153] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	74,  // 91: tapedeck.v1.SubscriptionPartition.diagnosis:type_name -> tapedeck.v1.Diagnosis
+	66,  // 92: tapedeck.v1.SubscriptionPartition.size_retention_left:type_name -> google.protobuf.Duration
+	28,  // 93: tapedeck.v1.SubscriptionPartition.given_up:type_name -> tapedeck.v1.GivenUpMessages
+	64,  // 94: tapedeck.v1.GivenUpMessages.ranges:type_name -> tapedeck.v1.GivenUpMessages.Range
+	31,  // 95: tapedeck.v1.ListSubscriptionsResponse.subscriptions:type_name -> tapedeck.v1.Subscription
+	70,  // 96: tapedeck.v1.Subscription.earliest:type_name -> google.protobuf.Empty
+	70,  // 97: tapedeck.v1.Subscription.latest:type_name -> google.protobuf.Empty
+	67,  // 98: tapedeck.v1.Subscription.time:type_name -> google.protobuf.Timestamp
+	67,  // 99: tapedeck.v1.Subscription.event_time:type_name -> google.protobuf.Timestamp
+	1,   // 100: tapedeck.v1.Subscription.mode:type_name -> tapedeck.v1.Mode
+	66,  // 101: tapedeck.v1.Subscription.ack_deadline:type_name -> google.protobuf.Duration
+	66,  // 102: tapedeck.v1.Subscription.session_timeout:type_name -> google.protobuf.Duration
+	66,  // 103: tapedeck.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	66,  // 104: tapedeck.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	66,  // 105: tapedeck.v1.Subscription.expire_when_unused_in:type_name -> google.protobuf.Duration
+	67,  // 106: tapedeck.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	65,  // 107: tapedeck.v1.Subscription.labels:type_name -> tapedeck.v1.Subscription.LabelsEntry
+	66,  // 108: tapedeck.v1.Subscription.min_retention_time:type_name -> google.protobuf.Duration
+	72,  // 109: tapedeck.v1.Subscription.push:type_name -> tapedeck.v1.PushSettings
+	66,  // 110: tapedeck.v1.Subscription.stuck_after:type_name -> google.protobuf.Duration
+	66,  // 111: tapedeck.v1.Subscription.max_backlog_wait:type_name -> google.protobuf.Duration
+	66,  // 112: tapedeck.v1.UpdateSubscriptionRequest.ack_deadline:type_name -> google.protobuf.Duration
+	66,  // 113: tapedeck.v1.UpdateSubscriptionRequest.session_timeout:type_name -> google.protobuf.Duration
+	66,  // 114: tapedeck.v1.UpdateSubscriptionRequest.min_backoff:type_name -> google.protobuf.Duration
+	66,  // 115: tapedeck.v1.UpdateSubscriptionRequest.max_backoff:type_name -> google.protobuf.Duration
+	66,  // 116: tapedeck.v1.UpdateSubscriptionRequest.expire_when_unused_in:type_name -> google.protobuf.Duration
+	71,  // 117: tapedeck.v1.UpdateSubscriptionRequest.push:type_name -> tapedeck.v1.PushConfig
+	66,  // 118: tapedeck.v1.UpdateSubscriptionRequest.stuck_after:type_name -> google.protobuf.Duration
+	66,  // 119: tapedeck.v1.UpdateSubscriptionRequest.max_backlog_wait:type_name -> google.protobuf.Duration
+	40,  // 120: tapedeck.v1.CreateSnapshotResponse.snapshot:type_name -> tapedeck.v1.Snapshot
+	40,  // 121: tapedeck.v1.ListSnapshotsResponse.snapshots:type_name -> tapedeck.v1.Snapshot
+	67,  // 122: tapedeck.v1.Snapshot.create_time:type_name -> google.protobuf.Timestamp
+	80,  // 123: tapedeck.v1.Snapshot.cursors:type_name -> tapedeck.v1.SeekCursor
+	81,  // 124: tapedeck.v1.GetClusterRequest.alarm_scope:type_name -> tapedeck.v1.AlarmScope
+	47,  // 125: tapedeck.v1.GetClusterResponse.nodes:type_name -> tapedeck.v1.NodeInfo
+	48,  // 126: tapedeck.v1.GetClusterResponse.groups:type_name -> tapedeck.v1.GroupInfo
+	46,  // 127: tapedeck.v1.GetClusterResponse.disk_usage:type_name -> tapedeck.v1.DiskUsage
+	82,  // 128: tapedeck.v1.GetClusterResponse.push:type_name -> tapedeck.v1.NodePush
+	67,  // 129: tapedeck.v1.GetClusterResponse.access_current_time:type_name -> google.protobuf.Timestamp
+	77,  // 130: tapedeck.v1.GetClusterResponse.refusals:type_name -> tapedeck.v1.ConsumerRefusal
+	45,  // 131: tapedeck.v1.GetClusterResponse.cut_links:type_name -> tapedeck.v1.CutLink
+	83,  // 132: tapedeck.v1.GetClusterResponse.alarm_report:type_name -> tapedeck.v1.AlarmReport
+	2,   // 133: tapedeck.v1.GroupInfo.kind:type_name -> tapedeck.v1.GroupKind
+	49,  // 134: tapedeck.v1.GroupInfo.replicas:type_name -> tapedeck.v1.ReplicaInfo
+	84,  // 135: tapedeck.v1.GroupInfo.health:type_name -> tapedeck.v1.GroupHealth
+	3,   // 136: tapedeck.v1.AdminService.CreateTopic:input_type -> tapedeck.v1.CreateTopicRequest
+	6,   // 137: tapedeck.v1.AdminService.GetTopic:input_type -> tapedeck.v1.GetTopicRequest
+	14,  // 138: tapedeck.v1.AdminService.ListTopics:input_type -> tapedeck.v1.ListTopicsRequest
+	17,  // 139: tapedeck.v1.AdminService.UpdateTopic:input_type -> tapedeck.v1.UpdateTopicRequest
+	19,  // 140: tapedeck.v1.AdminService.DeleteTopic:input_type -> tapedeck.v1.DeleteTopicRequest
+	21,  // 141: tapedeck.v1.AdminService.CreateSubscription:input_type -> tapedeck.v1.CreateSubscriptionRequest
+	23,  // 142: tapedeck.v1.AdminService.GetSubscription:input_type -> tapedeck.v1.GetSubscriptionRequest
+	29,  // 143: tapedeck.v1.AdminService.ListSubscriptions:input_type -> tapedeck.v1.ListSubscriptionsRequest
+	32,  // 144: tapedeck.v1.AdminService.UpdateSubscription:input_type -> tapedeck.v1.UpdateSubscriptionRequest
+	34,  // 145: tapedeck.v1.AdminService.DeleteSubscription:input_type -> tapedeck.v1.DeleteSubscriptionRequest
+	36,  // 146: tapedeck.v1.AdminService.CreateSnapshot:input_type -> tapedeck.v1.CreateSnapshotRequest
+	38,  // 147: tapedeck.v1.AdminService.ListSnapshots:input_type -> tapedeck.v1.ListSnapshotsRequest
+	41,  // 148: tapedeck.v1.AdminService.DeleteSnapshot:input_type -> tapedeck.v1.DeleteSnapshotRequest
+	43,  // 149: tapedeck.v1.AdminService.GetCluster:input_type -> tapedeck.v1.GetClusterRequest
+	50,  // 150: tapedeck.v1.AdminService.MovePartition:input_type -> tapedeck.v1.MovePartitionRequest
+	52,  // 151: tapedeck.v1.AdminService.TransferLeader:input_type -> tapedeck.v1.TransferLeaderRequest
+	54,  // 152: tapedeck.v1.AdminService.DrainNode:input_type -> tapedeck.v1.DrainNodeRequest
+	56,  // 153: tapedeck.v1.AdminService.RemoveNode:input_type -> tapedeck.v1.RemoveNodeRequest
+	58,  // 154: tapedeck.v1.AdminService.RebuildNode:input_type -> tapedeck.v1.RebuildNodeRequest
+	5,   // 155: tapedeck.v1.AdminService.CreateTopic:output_type -> tapedeck.v1.CreateTopicResponse
+	7,   // 156: tapedeck.v1.AdminService.GetTopic:output_type -> tapedeck.v1.GetTopicResponse
+	15,  // 157: tapedeck.v1.AdminService.ListTopics:output_type -> tapedeck.v1.ListTopicsResponse
+	18,  // 158: tapedeck.v1.AdminService.UpdateTopic:output_type -> tapedeck.v1.UpdateTopicResponse
+	20,  // 159: tapedeck.v1.AdminService.DeleteTopic:output_type -> tapedeck.v1.DeleteTopicResponse
+	22,  // 160: tapedeck.v1.AdminService.CreateSubscription:output_type -> tapedeck.v1.CreateSubscriptionResponse
+	24,  // 161: tapedeck.v1.AdminService.GetSubscription:output_type -> tapedeck.v1.GetSubscriptionResponse
+	30,  // 162: tapedeck.v1.AdminService.ListSubscriptions:output_type -> tapedeck.v1.ListSubscriptionsResponse
+	33,  // 163: tapedeck.v1.AdminService.UpdateSubscription:output_type -> tapedeck.v1.UpdateSubscriptionResponse
+	35,  // 164: tapedeck.v1.AdminService.DeleteSubscription:output_type -> tapedeck.v1.DeleteSubscriptionResponse
+	37,  // 165: tapedeck.v1.AdminService.CreateSnapshot:output_type -> tapedeck.v1.CreateSnapshotResponse
+	39,  // 166: tapedeck.v1.AdminService.ListSnapshots:output_type -> tapedeck.v1.ListSnapshotsResponse
+	42,  // 167: tapedeck.v1.AdminService.DeleteSnapshot:output_type -> tapedeck.v1.DeleteSnapshotResponse
+	44,  // 168: tapedeck.v1.AdminService.GetCluster:output_type -> tapedeck.v1.GetClusterResponse
+	51,  // 169: tapedeck.v1.AdminService.MovePartition:output_type -> tapedeck.v1.MovePartitionResponse
+	53,  // 170: tapedeck.v1.AdminService.TransferLeader:output_type -> tapedeck.v1.TransferLeaderResponse
+	55,  // 171: tapedeck.v1.AdminService.DrainNode:output_type -> tapedeck.v1.DrainNodeResponse
+	57,  // 172: tapedeck.v1.AdminService.RemoveNode:output_type -> tapedeck.v1.RemoveNodeResponse
+	59,  // 173: tapedeck.v1.AdminService.RebuildNode:output_type -> tapedeck.v1.RebuildNodeResponse
+	155, // [155:174] is the sub-list for method output_type
+	136, // [136:155] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_tapedeck_v1_admin_proto_init() }
@@ -6478,22 +6618,22 @@ func file_tapedeck_v1_admin_proto_init() {
 		(*GetSubscriptionResponse_Time)(nil),
 		(*GetSubscriptionResponse_EventTime)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[27].OneofWrappers = []any{
+	file_tapedeck_v1_admin_proto_msgTypes[27].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[28].OneofWrappers = []any{
 		(*Subscription_Earliest)(nil),
 		(*Subscription_Latest)(nil),
 		(*Subscription_Time)(nil),
 		(*Subscription_EventTime)(nil),
 	}
-	file_tapedeck_v1_admin_proto_msgTypes[28].OneofWrappers = []any{}
-	file_tapedeck_v1_admin_proto_msgTypes[35].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[29].OneofWrappers = []any{}
+	file_tapedeck_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tapedeck_v1_admin_proto_rawDesc), len(file_tapedeck_v1_admin_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

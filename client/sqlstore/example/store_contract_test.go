@@ -27,6 +27,7 @@ func storeContract() (tests []contractTest) {
 	}{
 		{"NackRollsBack", testNackRollsBack},
 		{"RejectRollsBack", testRejectRollsBack},
+		{"RestoreLeavesOutADeadLetter", testRestoreLeavesOutADeadLetter},
 		{"AckWaitsForTheCommit", testAckWaitsForTheCommit},
 		{"FailedCommitUsesAttempts", testFailedCommitUsesAttempts},
 		{"LockedPartitionWaitsAlone", testLockedPartitionWaitsAlone},
@@ -41,6 +42,7 @@ func storeContract() (tests []contractTest) {
 			contractTest{test.name + "/keyOrdered", func(f *fixture) { test.run(f, true) }})
 	}
 	return append(tests, contractTest{"SuccessorOfAFrozenWorker", testSuccessorOfAFrozenWorker},
+		contractTest{"SeekRepeatsNoRedrive", testSeekRepeatsNoRedrive},
 		contractTest{"IgnoredErrorFailsTheMessage", testIgnoredErrorFailsTheMessage})
 }
 
@@ -128,13 +130,7 @@ func testNackRollsBack(f *fixture, isKeyOrdered bool) {
 
 func testRejectRollsBack(f *fixture, isKeyOrdered bool) {
 	f.backlog(isKeyOrdered, withDeadLetters(5))
-	f.work(sqlstore.Config{}, func(ctx context.Context, tx *sql.Tx, m *client.Message) error {
-		if m.Offset == 2 {
-			m.Reject(errOutage)
-		}
-		return f.record(ctx, tx, m)
-	})
-	f.awaitAcked()
+	f.drain(f.rejecting(2))
 	f.want("effects", f.effects(), "0", "1", "3", "4")
 	f.want("dead letters", f.payloads("dead"), "2")
 }

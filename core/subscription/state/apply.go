@@ -236,7 +236,8 @@ func (v *SeekCommand) apply(s *State) Outcome {
 			out.Unfinished = append(out.Unfinished, DeliveredMessage{Place{to.Partition, l.From}, l.Delivery})
 		}
 		*part = Partition{cursor: to.Offset, owner: part.owner, fence: sub.generation, letters: part.letters,
-			frontier: to.Offset, nack: part.nack, returned: part.returned, leases: part.leases, logStart: part.logStart}
+			frontier: to.Offset, nack: part.nack, returned: part.returned, leases: part.leases, logStart: part.logStart,
+			givenUp: part.givenUp.below(to.Offset)}
 		if part.letters.move != nil {
 			part.letters.move.Void = true
 		}

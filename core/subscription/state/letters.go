@@ -131,6 +131,8 @@ type LetteredCommand struct {
 	Target   model.Partition
 	Sequence model.Sequence
 	Lost     bool
+	// IsRecorded adds the message to the given-up ones, from cluster version 8 on.
+	IsRecorded bool
 }
 
 func (*LetterCommand) Kind() Kind   { return KindLetter }
@@ -189,9 +191,14 @@ func (v *LetteredCommand) apply(s *State) Outcome {
 		return Outcome{}
 	}
 	part.letters.move = nil
-	if !mv.Void && !v.Lost {
-		part.acked.Add(Interval{mv.Offset, mv.Offset + 1})
-		part.settle()
+	if mv.Void || v.Lost {
+		return Outcome{}
+	}
+	moved := Interval{mv.Offset, mv.Offset + 1}
+	part.acked.Add(moved)
+	part.settle()
+	if v.IsRecorded {
+		sub.recordGivenUp(v.Source, Intervals{moved})
 	}
 	return Outcome{}
 }

@@ -20,9 +20,11 @@ type SkipMessageCommand struct {
 	Cause     Cause // CauseSkipped or CauseBreaker
 	Discard   bool
 	IsCounted bool // a discard, from cluster version 7 on
-	By        string
-	LastError string           // from the leader's note
-	Fence     model.Generation // for the breaker, whose judgment a seek or another owner makes void
+	// IsRecorded adds discarded messages to the given-up ones, from cluster version 8 on.
+	IsRecorded bool
+	By         string
+	LastError  string           // from the leader's note
+	Fence      model.Generation // for the breaker, whose judgment a seek or another owner makes void
 
 	// An operator's range, as in call.SkipDelivery. It has lastErrors instead of lastError.
 	End        model.Offset
@@ -53,6 +55,7 @@ func skipFields() tagged.Fields[Command] {
 		tagged.List(3, name, compat.V7, lastErrors, codeErrors),
 		tagged.Value(40, "counting discarded messages", compat.V7,
 			func(c Command) *bool { return &c.(*SkipMessageCommand).IsCounted }, (*wire.Codec).Bool),
+		isRecordedField(41, func(c Command) *bool { return &c.(*SkipMessageCommand).IsRecorded }),
 	)
 }
 
@@ -182,6 +185,9 @@ func (v *SkipMessageCommand) giveUp(sub *Subscription, offsets []model.Offset, e
 	}
 	if v.IsCounted {
 		sub.discardedBySkip += uint64(len(offsets))
+	}
+	if v.IsRecorded {
+		sub.recordGivenUp(v.At.Partition, all)
 	}
 	if v.Discard {
 		part.acked.AddAll(all, part.cursor)

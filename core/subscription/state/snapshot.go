@@ -16,7 +16,7 @@ import (
 // epochsVersion likewise says that their offsets have leader epochs.
 // controlsVersion adds pauses, circuit breakers, since when messages have been failing, buffered leases
 // and exactly-once delivery. consumersVersion adds what is known of the members' clients, and the losses.
-// breakerVersion adds the counts of unproven dead letters.
+// breakerVersion adds the counts of unproven dead letters, and the given-up offsets.
 const (
 	snapshotVersion  = 8
 	timersVersion    = 9
@@ -45,8 +45,8 @@ type snapshot struct {
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
 	hasLosses := v.groupsNeedV7 || slices.ContainsFunc(v.subscriptions, (*Subscription).hasLosses)
-	hasUnproven := func(s *Subscription) bool { return s.count.Unproven > 0 }
-	if c.Decoding || v.groupsNeedV8 || slices.ContainsFunc(v.subscriptions, hasUnproven) {
+	needsV8 := func(s *Subscription) bool { return s.count.Unproven > 0 || s.hasGivenUp() }
+	if c.Decoding || v.groupsNeedV8 || slices.ContainsFunc(v.subscriptions, needsV8) {
 		version = breakerVersion
 	} else if hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {
 		version = consumersVersion
@@ -100,6 +100,7 @@ func (v *snapshot) Code(c *wire.Codec) {
 		}
 		if version >= breakerVersion {
 			(*s).count.code(c)
+			(*s).codeGivenUp(c)
 		}
 	})
 	if version >= causesVersion {

@@ -96,6 +96,7 @@ type Partition struct {
 	succeededTo model.Offset // the end of the highest ack
 
 	logStart model.Offset // as last recorded; the losses below it are counted
+	givenUp  givenUp
 }
 
 // Failure is how often a message was nacked, or its lease or its member's

@@ -60,6 +60,7 @@ var notDrawn = map[string]string{
 	"PublishBatch.Deduplicate":                    "the sessions of the producers",
 	"Publish.Messages[].IsCopy":                   "the tests of the clients",
 	"Schedule.Messages[].Message.IsCopy":          "the tests of the clients",
+	"GetSubscription.GivenUp":                     "the tests of sqlstore",
 	"Fetch.KafkaBatches":                          "the Kafka workload",
 	"Pull.KafkaBatches":                           "Generator.WithUnmodeled",
 	"Fetch.Filter":                                "the tail workload",

@@ -135,7 +135,7 @@ func (n admin) GetSubscription(
 	ctx context.Context, req *tapedeckv1.GetSubscriptionRequest,
 ) (*tapedeckv1.GetSubscriptionResponse, error) {
 	r, err := askFor[*call.GetSubscriptionResult](ctx, n.Dispatcher,
-		&call.GetSubscription{Subscription: req.GetSubscription()})
+		&call.GetSubscription{Subscription: req.GetSubscription(), GivenUp: req.GetIncludeGivenUp()})
 	if err != nil {
 		return nil, err
 	}
@@ -144,6 +144,7 @@ func (n admin) GetSubscription(
 		return nil, err
 	}
 	out := n.fromGetSubscription(r, keep, time.Now())
+	addGivenUp(out, r.Description.GivenUp)
 	n.describeRefusals(ctx, r, out)
 	n.describePush(ctx, r, out)
 	out.DeadLetterBacklog = n.deadLetterBacklog(ctx, &r.Subscription)

@@ -22,3 +22,13 @@ func addCounts(out *tapedeckv1.GetSubscriptionResponse, r *call.GetSubscriptionR
 func fromLostMessages(l call.LostMessages) *tapedeckv1.LostMessages {
 	return &tapedeckv1.LostMessages{Count: l.Count, AtMost: l.AtMost, LastAge: span(l.LastAgo)}
 }
+
+func addGivenUp(out *tapedeckv1.GetSubscriptionResponse, byPartition []call.GivenUp) {
+	for p, g := range byPartition {
+		list := &tapedeckv1.GivenUpMessages{CompleteFrom: uint64(g.CompleteFrom)}
+		for _, r := range g.Ranges {
+			list.Ranges = append(list.Ranges, &tapedeckv1.GivenUpMessages_Range{From: uint64(r.From), To: uint64(r.To)})
+		}
+		out.GetPartitions()[p].GivenUp = list
+	}
+}

@@ -16,7 +16,7 @@ import (
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 )
 
-// notes have the memory of Kafka connections and the bottlenecks. They do not come from this run.
+// notes have the figures of other benchmarks. They do not come from this run.
 //
 //go:embed notes.md
 var notes string
@@ -29,14 +29,20 @@ var reportTemplate string
 
 // pageWorkloads are the rows of the manual's table. The report has all workloads.
 var pageWorkloads = []string{
-	"one-at-a-time", "256-in-flight", "one-partition", "eight-partitions", "eight-partitions-x10", "100-bytes",
-	"consume-memory", "consume-segments", "consume-segments-x10", "shared-50", "shared-50-x10",
+	"one-at-a-time", "256-in-flight", "one-partition", "eight-partitions", "100-bytes",
+	"consume-memory", "consume-segments", "shared-50",
+}
+
+// pageEverydayWorkloads are the everyday workloads that the manual shows.
+var pageEverydayWorkloads = []string{
+	"fleet", "fleet-idle", "fleet-highest-rate", "publish-lz4", "consume-lz4", "eight-partitions", "consume-segments",
+	"publish-lz4-tls", "consume-lz4-tls", "eight-partitions-tls", "consume-segments-tls",
 }
 
 // profiledFleet is the workload that measures the time in the event loop.
 const profiledFleet = "shard-fleet"
 
-// onPage reports whether the manual's page shows a workload.
+// onPage reports whether a run for the manual's page includes a workload.
 func onPage(w *workload.Spec) bool {
 	inTable := slices.Contains(pageWorkloads, w.Name) || len(w.Everyday) > 0
 	return inTable || w.Kind == workload.EndToEnd || w.Kind == workload.Idle || w.Name == profiledFleet
@@ -56,12 +62,24 @@ func (o *outcome) writeManualPage(file string) error {
 		idle = x.Notes
 	}
 	err := render(file, pageTemplate+"\n"+notes, map[string]any{
-		"Run": o, "Plot": filepath.Base(plot), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
+		"Run": o, "Plot": filepath.Base(plot),
 		"SmallSync": disk("disk-4KiB-sync"), "LargeSync": disk("disk-1MiB-sync"), "Peers": o.peersTable(), "Idle": idle,
-		"Everyday": o.everydayTable(), "Tails": o.tailTable(), "EventLoop": o.fleetEventLoop(),
+		"Everyday": o.pageEverydayTable(), "EventLoop": o.fleetEventLoop(),
 		"FleetSeconds": o.median("fleet", workload.Tapedeck, func(f *bench.Figures) float64 { return f.Seconds }, 0),
 	})
 	return errors.Join(err, os.WriteFile(plot, []byte(o.plot()), 0o666))
+}
+
+// pageEverydayTable is the part of everydayTable that compares the main figures with Kafka's.
+func (o *outcome) pageEverydayTable() (t table) {
+	for i, row := range o.everydayTable() {
+		name, client, figure, ours, ratioToKafka := row[0], row[1], row[2], row[3], row[5]
+		isShown := slices.Contains(pageEverydayWorkloads, name) && figure != wireHeadline.name
+		if isHeader := i == 0; isHeader || isShown {
+			t.add(name, client, figure, ours, ratioToKafka)
+		}
+	}
+	return t
 }
 
 // eventLoop describes the part of a node's work that runs on one core.
@@ -91,6 +109,7 @@ func (o *outcome) writeReport(file string) error {
 		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(),
 		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(), "Limits": o.limitsTable(),
 		"Everyday": o.everydayTable(), "Costs": o.costsTable(), "EverydayTargets": o.everydayTargets(),
+		"Tails": o.tailTable(), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 	})
 }
 

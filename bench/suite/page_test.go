@@ -70,12 +70,13 @@ func TestPageFromSavedResults(t *testing.T) {
 		", at commit abc1234; do not edit it.",
 		"takes 40% of the nodes' CPU time.",
 		"take 500 µs per message.",
-		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
-		"| publish | franz-go | 4.0 | 10.0 | 2.50 |",
+		"| fleet | franz-go | node cores | 0.50 | 0.50 |\n",
 		"| one-partition | 100 (90–110) |  | 0.00 + 0.00 | 0.50 (0.45–0.55) | 2.00 (1.10–3.00) | - | 1.00 (0.90–1.10) |",
 	)
 	wantText(t, filepath.Join(dir, "full.md"),
 		"- filter: timeout",
+		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
+		"| publish | franz-go | 4.0 | 10.0 | 2.50 |",
 		"| Tapedeck | 1000 | 5000 | 1000 |", // not 20000, because 5000 exceeds the limit
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",
 		"| 256-in-flight | 0.9 × physical | - | not enough data |",
@@ -114,9 +115,8 @@ func wantText(t *testing.T, file string, texts ...string) {
 // The manual's page must have the text and the rows that the next run would write.
 func TestManualMatchesTemplate(t *testing.T) {
 	empty := &outcome{}
-	tailHeader, _, _ := strings.Cut(empty.tailTable().String(), "\n")
-	want := []string{notes, empty.everydayTable().String(), tailHeader, empty.peersTable().String()}
-	for _, name := range pageWorkloads {
+	want := []string{notes, empty.pageEverydayTable().String(), empty.peersTable().String()}
+	for _, name := range slices.Concat(pageWorkloads, pageEverydayWorkloads) {
 		want = append(want, "\n| "+name+" | ")
 		if !slices.ContainsFunc(workload.All(), func(w workload.Spec) bool { return w.Name == name }) {
 			t.Errorf("there is no workload %q", name)

@@ -27,7 +27,8 @@ const (
 	downloadPartBytes = 8 << 20
 )
 
-// tieringBench measures replay from an object store. docs/reference/measurements.md describes the method.
+// tieringBench measures replay from an object store: incompressible 1 KiB messages in one partition with one replica.
+// Caches start empty, a TCP proxy adds the delays, and each rate is the median of three.
 // The three readers take turns on uncached fifths of the data, and the proxy counts the GETs of seeks.
 type tieringBench struct {
 	*harness.Archive

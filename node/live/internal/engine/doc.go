@@ -37,10 +37,20 @@
 //
 // # Where the CPU time goes
 //
-// The manual's performance page names the main limit of each workload. The profiles also show:
+// CPU profiles (serve --pprof, bench publish --profile and perf) on two-core VMs show:
 //
-//   - At low rates, each message costs the packets of one commit. With the Go client, each delivery takes a quorum
-//     round that confirms the member, and acks are replicated every 100 ms.
+//   - At low rates, system calls and wake-ups dominate. Each message costs a journal sync on three nodes, and the
+//     packets of one commit. With the Go client, each delivery takes a quorum round that confirms the member, and acks
+//     are replicated every 100 ms. Small batches are written twice, to the journal and to a segment, in whole blocks.
+//   - Latency is the producer's linger and the fsync. Its p99 depends on stalls of the disk, on garbage collections,
+//     and on the CPU time that a VM's host withholds.
+//   - Bulk publishing ends at the disk's bandwidth or the cores. With 100-byte messages, the client and the load
+//     generator take about 60% of all CPU time.
+//   - With many partitions, batches are smaller, and each partition has its own file to fsync. The Go client's batches
+//     have at most 256 KiB, because larger ones would slow down shared workers.
+//   - A pull in shared mode or with a filter waits for a replicated write, which leases its messages or acknowledges
+//     the skipped ones. A shared pull also visits all partitions.
+//   - Native reads are several times slower if a Kafka batch has tens of thousands of records.
 //   - Idle clients cost wake-ups for empty fetches and for the heartbeats between nodes. Idle partitions cost a visit
 //     every second, for placement, disk space and metrics.
 //   - In compressed publishing, validating the records takes about a fifth of the nodes' CPU time.

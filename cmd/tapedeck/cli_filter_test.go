@@ -6,7 +6,7 @@ import (
 )
 
 // A filter over packed and plain batches, by the command line and by JSON, as
-// docs/guides/filters.md shows it.
+// docs/guides/subscriptions.md shows it.
 func TestFilters(t *testing.T) {
 	t.Parallel()
 	s := shell{t, startTestCluster(t, 1, "").Nodes[0].URL()}

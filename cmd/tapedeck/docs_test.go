@@ -82,7 +82,7 @@ func TestDocumentedSessions(t *testing.T) {
 		file, heading string
 		steps, shown  int // at least
 	}{
-		{"docs/guides/curl.md", "", 14, 13},
+		{"docs/guides/http.md", "## JSON with curl", 14, 13},
 	} {
 		t.Run(doc.file, func(t *testing.T) {
 			all := steps(t, doc.file, doc.heading)
@@ -114,12 +114,6 @@ func TestDocumentedSessions(t *testing.T) {
 // README's topic, while another subscription is being consumed.
 func TestGoClientExample(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "go-client.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, _ := strings.Cut(string(raw), "```go\n")
-	text, _, _ = strings.Cut(text, "```\n")
 	s := shell{t, startTestCluster(t, 3, "").Nodes[0].URL()}
 	s.ok("", "topic create orders --partitions 4")
 	s.ok("ada:lamp\n", "pub orders --key-separator :")
@@ -132,7 +126,19 @@ func TestGoClientExample(t *testing.T) {
 	if !followed.Scan() {
 		t.Fatalf("nothing came: %s", errs)
 	}
+	runGoExample(t, "docs/guides/go-client.md", s.server, "ada lamp\nada vase\n")
+}
 
+func TestReadmeProgram(t *testing.T) {
+	t.Parallel()
+	runGoExample(t, "README.md", startTestCluster(t, 3, "").Nodes[0].URL(), "hello, ada\n")
+}
+
+// runGoExample runs the first Go program of a page against a server, and compares its output.
+func runGoExample(t *testing.T, page, server, want string) {
+	t.Helper()
+	_, text, _ := strings.Cut(manualPage(t, page, ""), "```go\n")
+	text, _, _ = strings.Cut(text, "```\n")
 	if formatted, err := format.Source([]byte(text)); err != nil || string(formatted) != text {
 		t.Errorf("gofmt would change the program: %v", err)
 	}
@@ -141,7 +147,7 @@ func TestGoClientExample(t *testing.T) {
 		t.Fatalf("the program does not name %s once:\n%s", address, text)
 	}
 	file := filepath.Join(t.TempDir(), "main.go")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, address, s.server)), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, address, server)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	// Not "go run": a program that waits for ever would outlive it.
@@ -152,7 +158,7 @@ func TestGoClientExample(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, binary).CombinedOutput()
-	if want := "ada lamp\nada vase\n"; err != nil || string(out) != want {
+	if err != nil || string(out) != want {
 		t.Errorf("it printed %q, not %q: %v", out, want, err)
 	}
 }
@@ -161,13 +167,14 @@ func TestGoClientExample(t *testing.T) {
 func TestDocumentedCommandsAreUnderstood(t *testing.T) {
 	understood := 0
 	for _, file := range []string{
-		"README.md", "docs/operations/cluster.md", "docs/guides/topics.md", "docs/guides/dead-letters.md",
+		"README.md", "docs/operations/cluster.md", "docs/guides/topics.md", "docs/guides/failing-consumers.md",
 	} {
 		for _, x := range steps(t, file, "") {
 			for line := range strings.Lines(strings.ReplaceAll(x.commands, "\\\n", "")) {
 				line, _, _ = strings.Cut(line, "#")
 				command, ok := strings.CutPrefix(strings.TrimSpace(line[strings.LastIndex(line, "|")+1:]), "tapedeck ")
-				if !ok {
+				needsShell := strings.Contains(command, "$(") // tools/guides runs it
+				if !ok || needsShell {
 					continue
 				}
 				if _, err := parsed(t, words(command)...); err != nil {

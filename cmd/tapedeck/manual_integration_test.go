@@ -10,7 +10,7 @@ import (
 // The Python example needs python3 with the venv module, and downloads its packages.
 func TestIntegrationPythonExample(t *testing.T) {
 	server := startTestCluster(t, 3, "").Nodes[0].URL()
-	out := runExamples(t, manualPage(t, "docs/guides/other-languages.md", "Python"), server)
+	out := runExamples(t, manualPage(t, "docs/guides/http.md", "gRPC with Python"), server)
 	if !strings.Contains(out, "lag 0\n") {
 		t.Errorf("the example did not consume its messages:\n%s", out)
 	}

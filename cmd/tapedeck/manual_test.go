@@ -94,21 +94,24 @@ func TestManualExamples(t *testing.T) {
 	}
 	cluster := startTestCluster(t, 3, "")
 	server := cluster.Nodes[0].URL()
-	out := runExamples(t, manualPage(t, "README.md", "Example"), server)
+	out := runExamples(t, manualPage(t, "README.md", "Publish and consume"), server)
 	if n := strings.Count(out, "chair"); n != 2 {
 		t.Errorf("the README's message was printed %d times, want one delivery and one replay:\n%s", n, out)
 	}
 	// Later pages use the topic and subscriptions of earlier ones.
-	for _, page := range []string{"tutorial", "replay", "filters", "subscriptions", "compaction"} {
+	for _, page := range []string{"tutorial", "replay", "subscriptions"} {
 		t.Run(page, func(t *testing.T) { runExamples(t, manualPage(t, "docs/guides/"+page+".md", ""), server) })
 	}
+	t.Run("compaction", func(t *testing.T) {
+		runExamples(t, manualPage(t, "docs/guides/topics.md", "Compacted topics"), server)
+	})
 	t.Run("apply", func(t *testing.T) { runExamples(t, manualPage(t, "docs/operations/apply.md", ""), server) })
 	t.Run("metrics", func(t *testing.T) {
 		page := manualPage(t, "docs/reference/metrics.md", "")
 		for _, node := range cluster.Nodes {
 			for _, name := range exportedMetrics(t, node.URL()) {
-				if !strings.Contains(page, "| `"+name+"` |") {
-					t.Errorf("docs/reference/metrics.md has no row for %s", name)
+				if !strings.Contains(page, "`"+name+"`") {
+					t.Errorf("docs/reference/metrics.md does not list %s", name)
 				}
 			}
 		}

@@ -1,7 +1,7 @@
 // Package release identifies the build: its release number and its commit.
 //
 // The release of cluster version N is 0.N.0. The number is a constant, so a build needs neither a git tag nor
-// linker flags. docs/reference/cluster-versions.md maps the earlier numbers to commits.
+// linker flags. docs/operations/upgrades.md maps the earlier numbers to commits.
 package release
 
 import (

@@ -46,7 +46,7 @@ func TestTypeScriptClientHasTheNumber(t *testing.T) {
 }
 
 func TestManualListsEveryRelease(t *testing.T) {
-	const name = "docs/reference/cluster-versions.md"
+	const name = "docs/operations/upgrades.md"
 	rows := []string{fmt.Sprintf("| %s | %d |", release.Number, compat.Latest())}
 	for _, r := range released.All() {
 		rows = append(rows, fmt.Sprintf("| 0.%[1]d.0 | %[1]d | %.12s |", r.Version, r.Commit))

@@ -15,7 +15,7 @@ import (
 )
 
 // These tests age a cluster by the churn of a large user: 100,000 short-lived clients a day, and 20 deploys a day of
-// 25 pods that publish to 100 partitions. See docs/reference/measurements.md.
+// 25 pods that publish to 100 partitions.
 
 var (
 	agingCycles = flag.Int("aging.cycles", 0, "cycles of clients a day, with hourly segments; 0 runs the small version")

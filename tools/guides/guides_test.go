@@ -107,15 +107,15 @@ func TestIntegrationTopics(t *testing.T) {
 }
 
 func TestIntegrationDeadLetters(t *testing.T) {
-	r := follow(t, "dead-letters")
+	r := follow(t, "failing-consumers")
 	r.run("tapedeck topic create orders")
 	r.run(r.example("sh"))
 	r.run("tapedeck subscription get orders/ship", "orders.dead")
 }
 
 func TestIntegrationScheduled(t *testing.T) {
-	r := follow(t, "scheduled")
-	r.run(r.example("sh"), "open the shop", "canceled 1 ")
+	r := follow(t, "topics")
+	r.run(r.block("Scheduled messages", "sh"), "open the shop", "canceled 1 ")
 }
 
 func TestIntegrationPush(t *testing.T) {
@@ -145,7 +145,8 @@ func TestIntegrationPubsub(t *testing.T) {
 // The guide's pytest runs for three seconds here, so a fault file replaces the seeds.
 func TestIntegrationExec(t *testing.T) {
 	t.Parallel()
-	r := &reader{t: t, page: readGuide("exec")}
+	r := &reader{t: t, page: readGuide("testing")}
+	_, r.page, _ = strings.Cut(r.page, "## Any language\n")
 	test := strings.Replace(r.example("python"), "SECONDS = 90", "SECONDS = 3", 1)
 	command := strings.NewReplacer("--seeds 1..5", "--replay kill.faults --junit report.xml --out .",
 		"pytest confluent-kafka", "-q --no-compile pytest==9.2.0 confluent-kafka==2.16.2").Replace(r.example("sh"))
@@ -169,13 +170,13 @@ func TestIntegrationKafka(t *testing.T) {
 }
 
 func TestIntegrationShareGroupSetup(t *testing.T) {
-	r := follow(t, "kafka-share-groups")
-	r.run(r.example("sh")+"tapedeck group list", "workers")
+	r := follow(t, "kafka")
+	r.run(r.block("Share groups", "sh")+"tapedeck group list", "workers")
 }
 
 func TestIntegrationReadmeShareGroup(t *testing.T) {
 	r := follow(t, "../../README")
-	_, r.page, _ = strings.Cut(r.page, "## Retries and dead letters for a Kafka client")
+	_, r.page, _ = strings.Cut(r.page, "## Kafka's and Google's clients")
 	testdata := must(filepath.Abs("../kafkaclients/testdata"))
 	// run.sh takes a path that is relative to its own directory.
 	python := "sh '" + testdata + "/run.sh' python \"$(realpath --relative-to='" + testdata + "' worker.py)\""

@@ -1887,7 +1887,7 @@ type CreateSubscriptionRequest struct {
 	MaxInFlightPerMember uint32 `protobuf:"varint,14,opt,name=max_in_flight_per_member,json=maxInFlightPerMember,proto3" json:"max_in_flight_per_member,omitempty"`
 	// The maximum number of unacknowledged messages in total; 0 means unlimited.
 	MaxInFlight uint32 `protobuf:"varint,15,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
-	// A CEL-like filter on attributes (docs/guides/filters.md); empty matches all messages.
+	// A CEL-like filter on attributes (docs/guides/subscriptions.md); empty matches all messages.
 	// Example: attributes.region == "eu" && !has(attributes.test)
 	Filter string `protobuf:"bytes,16,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Delete the subscription after this idle time (at least 1 s; default never). Having a

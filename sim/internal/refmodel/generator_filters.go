@@ -12,7 +12,7 @@ var (
 	attributeValues = []string{"", "x", "xy", "yx", "yxy", "é", "\"\\\n\t"}
 )
 
-// expression is a filter and its meaning according to docs/guides/filters.md.
+// expression is a filter and its meaning according to docs/guides/subscriptions.md.
 type expression struct {
 	text    string
 	matches func(attributes map[string]string) bool

@@ -10,7 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
-// MalformedFilters break the grammar or the limits of docs/guides/filters.md, each in one way.
+// MalformedFilters break the grammar or the limits of docs/guides/subscriptions.md, each in one way.
 var MalformedFilters = []string{" ", "\xff", "attributes", "attributes.", "attributes.a", `attributes.a = "x"`,
 	"attributes.a == 1", `attributes.a == "x`, `attributes.a == "\q"`, `attributes.a == "\ud800"`, "attributes[a]",
 	`attributes.a.matches("x")`, `attributes.a in ["x"`, `attributes.a < "x"`, `has(attributes.a.contains("x"))`,

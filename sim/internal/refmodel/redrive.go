@@ -13,7 +13,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/subscription"
 )
 
-// This file follows docs/guides/dead-letters.md. Dead letters can arrive during a call.
+// This file follows docs/guides/failing-consumers.md. Dead letters can arrive during a call.
 
 // letterState returns the state of a dead letter that exists.
 func (t *topic) letterState(o model.Offset) call.LetterState {

@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// This file follows docs/guides/scheduled.md.
+// This file follows docs/guides/topics.md.
 
 // ReleaseTime bounds the time from a message's due time until it is in its topic.
 const ReleaseTime = 4 * Slack

@@ -112,7 +112,7 @@ func (c *consumer) brought(result call.ClientResult) {
 			c.desk(k.Partition).settle(k.After, r.Ranges[i].From)
 		}
 	}
-	// Or compaction has removed it: "subscriptions acknowledge gaps themselves" (docs/guides/compaction.md).
+	// Or compaction has removed it: "subscriptions acknowledge gaps themselves" (docs/guides/topics.md).
 	for i := 1; i < len(r.Ranges) && len(r.Continuations) > 0; i++ {
 		if before, after := &r.Ranges[i-1], &r.Ranges[i]; before.Partition == after.Partition {
 			c.desk(after.Partition).settle(before.To, after.From)

@@ -18,7 +18,7 @@ var (
 		"the difference looks like downtime, and **retention deletes messages early**"}
 	deletionByAgePauses = Excuse{"deletion by age, while a node with a wrong clock leads", "operations/cluster.md",
 		"While it still leads, it serves clients but deletes nothing by age."}
-	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "reference/consumers.md",
+	delayShifts = Excuse{"lower bound on a nack's delay: a wrong clock", "reference/delivery.md",
 		"A failover can shift a delay by the difference between two nodes' clocks."}
 	RestoreWarnsOfClocks = Excuse{"no warning about a backup's manifest times: a wrong clock", "reference/storage.md",
 		"or its clocks differed by more than 5 seconds"}
@@ -44,7 +44,7 @@ var (
 		"reference/errors.md", "Treat a timeout or a broken connection like `UNKNOWN_OUTCOME`."}
 	LeasesAreThrottled = Excuse{"failover time: the limit on uncommitted data is below 1 KiB", "reference/errors.md",
 		"A queue limit, memory limit or [quota](../operations/security.md#quotas) was reached"}
-	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/scheduled.md",
+	PastTimeMeansNow = Excuse{"order of scheduled messages: a lost response, and a wrong clock", "guides/topics.md",
 		"A time in the past means now."}
 
 	// excuses lists them all.

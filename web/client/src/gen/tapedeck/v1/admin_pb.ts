@@ -1106,7 +1106,7 @@ export type CreateSubscriptionRequest = Message<"tapedeck.v1.CreateSubscriptionR
   maxInFlight: number;
 
   /**
-   * A CEL-like filter on attributes (docs/guides/filters.md); empty matches all messages.
+   * A CEL-like filter on attributes (docs/guides/subscriptions.md); empty matches all messages.
    * Example: attributes.region == "eu" && !has(attributes.test)
    *
    * @generated from field: string filter = 16;

@@ -132,7 +132,7 @@ func (c *testCase) poison(s settings) {
 	}
 	letters := c.readLog(sub.GetDeadLetterTopic())
 	allowed := attempts
-	// docs/reference/consumers.md: "An attempt that fails at that moment may go uncounted."
+	// docs/reference/delivery.md: "An attempt that fails at that moment may go uncounted."
 	if !sub.GetKeyOrdered() {
 		allowed += c.coordinatorTerms() - c.termsAtStart
 	}

@@ -11,6 +11,6 @@
 // make kafka-ecosystem runs Spring Kafka, Debezium and the tests of kafka-python and kafka-go. CI runs only Spring.
 //
 // make test-kafka-suites runs the tests of franz-go and Watermill at their full size, and
-// docs/reference/measurements.md has the results. CI runs six short Watermill tests, and the franz-go
+// docs/reference/kafka.md has the results. CI runs six short Watermill tests, and the franz-go
 // tests except TestClient_Produce and those that fail.
 package kafkaclients

@@ -54,7 +54,7 @@ func TestIntegrationFranzGoSuite(t *testing.T) {
 		env = append(env, "KGO_TEST_RECORDS=5000") // of TestGroupETL's 500,000
 		skipped := append(slices.Collect(maps.Keys(franzGoFailures)), "TestClient_Produce")
 		// This test can release a record five times, and the group then "drops a record after its last attempt"
-		// (kafka-share-groups.md). franz-go's CI raises Kafka's limit to 10, for which Tapedeck has no node setting.
+		// (guides/kafka.md). franz-go's CI raises Kafka's limit to 10, for which Tapedeck has no node setting.
 		skipped = append(skipped, "TestShareGroupETL")
 		// One of TestGroupETL's variants for KIP-848 stands for the three.
 		variants := "^TestGroupETL$/^range$/^848$|^TestGroupETL$/./^848$/^static$"

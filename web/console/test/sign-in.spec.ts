@@ -75,7 +75,9 @@ test("a subscriber needs only the consume permission on its subscription", async
 test("a monitor sees the diagnosis, but neither the message nor the error, and cannot pause", async ({ page }) => {
   await admin.admin.createTopic({ name: "wages", replicas: 1 });
   await admin.admin.createSubscription({ topic: "wages", name: "pay", stuckAfter: { seconds: 1n } });
-  await (await admin.producer("wages")).publish({ payload: "secret sum" });
+  const producer = await admin.producer("wages");
+  await producer.publish({ payload: "secret sum" });
+  await producer.publish({ payload: "secret sum that waits" });
   const worker = admin.subscribe("wages/pay", { onError() {} });
   const running = worker.run((message) => Promise.reject(new Error(message.text())));
   await page.goto(`${cluster.urls[0]}/console/subscriptions/wages/pay`);

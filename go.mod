@@ -7,7 +7,7 @@ ignore node_modules
 require (
 	cloud.google.com/go/iam v1.16.0
 	cloud.google.com/go/pubsub/v2 v2.10.0
-	connectrpc.com/connect/v2 v2.1.0 // v2.2.0 does not compile for js/wasm
+	connectrpc.com/connect/v2 v2.1.0 // v2.2.0 and v2.2.1 do not compile for js/wasm
 	connectrpc.com/cors v0.1.0
 	connectrpc.com/grpcreflect/v2 v2.0.0
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0

@@ -116,13 +116,15 @@ vet: ## run go vet
 format: ## fail if gofmt would change a file
 	@files=$$(find . -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +) && test -z "$$files" || { echo "$$files"; exit 1; }
 
-house: ## check imports, purity, line width and documentation (tools/house)
+house: ## check imports, purity and documentation (tools/house)
 	$(GO) test ./tools/house
 
 wasm: ## build the simulated packages for WebAssembly
 	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim ./checker/... ./web/playground/wasm
 
-lint: ## run the pinned golangci-lint on the Go files added since release 0.1.0; PATHS=client limits it
+lint: ## run the pinned golangci-lint, and search for forbidden words; PATHS=client limits it
+	@grep '^[^#]' tools/lint/words.txt | git grep -InE -f - -- $(or $(PATHS),.) ':!tools/lint/words.txt'; \
+		test $$? = 1 || { echo 'lint: the search for tools/lint/words.txt has failed' >&2; exit 1; }
 	@commit=$$(sh tools/release.sh commit 1) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 

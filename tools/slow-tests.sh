@@ -11,7 +11,7 @@ slow_computing=$(alternatives \
 	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
 	TestAFilmChangesNothing TestEachFaultHasAnEffect TestEngine TestSeeds TestSeededWorkloads \
-	TestTheModelRejectsFalseHistories TestWords TestRaise)
+	TestTheModelRejectsFalseHistories TestRaise)
 
 # These start a browser, or wait for processes and timeouts.
 slow_processes=$(alternatives \

@@ -1,7 +1,6 @@
-// Package house checks the tree itself: who imports whom, what pure packages
-// must not use, how wide a line may be, which words must not be left lying
-// around. Its tests run the checks on the tree, and each check on small bad
-// inputs that it must catch.
+// Package house checks what the linter cannot: the order of imports, the purity
+// of the simulated packages, and the links and names in the manual. Its tests run
+// the checks on the tree, and each check on small bad inputs that it must catch.
 //
 // The rules for imports are text beside the code, in lattice.txt. A package
 // without the word std there is pure.
@@ -34,7 +33,6 @@ func (b Breach) String() string { return b.Where + ": " + b.What }
 // file is one Go file, parsed with its comments.
 type file struct {
 	Path      string // relative to the root, with slashes
-	Source    []byte
 	AST       *ast.File
 	Test      bool // *_test.go
 	Generated bool
@@ -113,7 +111,7 @@ func (t *Tree) Add(name string, source []byte) error {
 		return err
 	}
 	t.Files = append(t.Files, &file{
-		Path: name, Source: source, AST: parsed,
+		Path: name, AST: parsed,
 		Test: strings.HasSuffix(name, "_test.go"), Generated: ast.IsGenerated(parsed),
 	})
 	return nil

@@ -101,18 +101,6 @@ func packages(tree *Tree) []string {
 	return slices.Compact(all)
 }
 
-func TestLineWidth(t *testing.T) { report(t, wideLines(loaded(t))) }
-
-func TestWords(t *testing.T) {
-	breaches, err := treeWords(loaded(t).Root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	report(t, breaches)
-}
-
-func TestDocs(t *testing.T) { report(t, docs(loaded(t))) }
-
 func TestDesign(t *testing.T) { checkPage(t, "docs/internals/packages.md", design) }
 
 func TestInvariants(t *testing.T) { checkPage(t, "docs/reference/invariants.md", invariants) }

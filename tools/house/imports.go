@@ -1,7 +1,6 @@
 package house
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -136,7 +135,7 @@ func imports(t *Tree, l *Lattice) []Breach {
 			if err != nil {
 				panic(err) // it was parsed
 			}
-			if why := cmp.Or(refusesTestkit(f.Package(), imported), r.refuses(imported)); why != "" {
+			if why := r.refuses(imported); why != "" {
 				breaches = append(breaches, Breach{t.at(f, spec.Pos()), fmt.Sprintf("imports %s: %s", imported, why)})
 			}
 		}

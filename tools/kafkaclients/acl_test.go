@@ -56,7 +56,8 @@ type aclCase struct {
 func aclCases() (cases []aclCase) {
 	add := func(name string, op kadm.ACLOperation, resources func(b *kadm.ACLBuilder, user string)) {
 		user := strings.ToLower(strings.ReplaceAll(name+op.String(), "_", "")) + "0" // no name is a prefix of another
-		acls := kadm.NewACLs().Allow("User:" + user).AllowHosts("*").Operations(op).ResourcePatternType(kadm.ACLPatternLiteral)
+		acls := kadm.NewACLs().Allow("User:" + user).AllowHosts("*").Operations(op).
+			ResourcePatternType(kadm.ACLPatternLiteral)
 		resources(acls, user)
 		cases = append(cases, aclCase{user, acls})
 	}
@@ -93,7 +94,8 @@ func guardedRequests(name string) []kmsg.Request {
 		&kmsg.OffsetFetchRequest{Version: 5, Group: name,
 			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: name, Partitions: []int32{0}}}},
 		&kmsg.OffsetDeleteRequest{Group: name,
-			Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
+			Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: name,
+				Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
 		&kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{name}}, kafkatest.Join(name),
 		&kmsg.SyncGroupRequest{Version: 3, Group: name}, &kmsg.HeartbeatRequest{Version: 3, Group: name},
 		&kmsg.LeaveGroupRequest{Version: 2, Group: name}, &kmsg.DeleteGroupsRequest{Groups: []string{name}},
@@ -111,7 +113,8 @@ func guardedRequests(name string) []kmsg.Request {
 		&kmsg.IncrementalAlterConfigsRequest{
 			Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: topic, ResourceName: name}}},
 		&kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000,
-			Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: name, Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)}}},
+			Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: name,
+				Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)}}},
 		&kmsg.DeleteTopicsRequest{Version: 3, TimeoutMillis: 60_000, TopicNames: []string{name}},
 	}
 }

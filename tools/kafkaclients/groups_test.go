@@ -68,7 +68,8 @@ func caughtUp(g *group) bool {
 func (c *cluster) fill(topic string, partitions int32, value string) {
 	producer := c.franz(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for p := range partitions {
-		check(c.t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Partition: p, Value: []byte(value)}).FirstErr())
+		record := &kgo.Record{Topic: topic, Partition: p, Value: []byte(value)}
+		check(c.t, producer.ProduceSync(c.context(), record).FirstErr())
 	}
 }
 

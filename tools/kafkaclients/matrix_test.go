@@ -19,10 +19,13 @@ import (
 )
 
 var (
-	matrixSeeds   = flag.String("matrix-seeds", "", "run the whole matrix with the seeds N or FROM..TO, instead of a sample")
-	matrixClients = flag.String("matrix-clients", "", "with -matrix-seeds, run only the clients that match this expression")
-	matrixFault   = flag.String("matrix-fault", "", "with -matrix-seeds, inject only this long fault, or only the short ones: exec")
-	matrixKafka   = flag.Bool("matrix-kafka", false, "with -matrix-seeds, inject the long faults into Apache Kafka")
+	matrixSeeds = flag.String("matrix-seeds", "",
+		"run the whole matrix with the seeds N or FROM..TO, instead of a sample")
+	matrixClients = flag.String("matrix-clients", "",
+		"with -matrix-seeds, run only the clients that match this expression")
+	matrixFault = flag.String("matrix-fault", "",
+		"with -matrix-seeds, inject only this long fault, or only the short ones: exec")
+	matrixKafka = flag.Bool("matrix-kafka", false, "with -matrix-seeds, inject the long faults into Apache Kafka")
 )
 
 const (

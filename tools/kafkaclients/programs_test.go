@@ -119,7 +119,8 @@ func TestIntegrationJavaGroups(t *testing.T) {
 	contains(t, groups("--list --state"), "g Empty", "live Stable")
 	contains(t, groups("--describe --group live --members --verbose"), "/127.0.0.1 franz 2", "t:0,1")
 	contains(t, groups("--delete --group g --group live"), "GroupNotEmptyException", "deleted successfully: 'g'")
-	if _, err := c.Nodes[0].Client.GetGroup(c.context(), "g"); err == nil || !strings.Contains(err.Error(), "does not exist") {
+	if _, err := c.Nodes[0].Client.GetGroup(c.context(), "g"); err == nil ||
+		!strings.Contains(err.Error(), "does not exist") {
 		t.Errorf("after its deletion, the group gives %v", err)
 	}
 }

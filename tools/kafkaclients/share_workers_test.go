@@ -93,7 +93,8 @@ var handledLine = regexp.MustCompile(`(?m)^(?:handled|charged) (\S+)$`)
 func (c *cluster) startWorkerProgram(w shareWorker, language, program string) handledBy {
 	env := append(os.Environ(), "BROKERS="+c.bootstrap(), fmt.Sprint("JOB_MILLIS=", w.job.Milliseconds()),
 		fmt.Sprint("MAX_RECORDS=", w.maxRecords), fmt.Sprint("RENEWS=", w.renews))
-	p := must(harness.StartProcess(filepath.Join(c.t.TempDir(), "log"), 1, env, "sh", "testdata/run.sh", language, program))
+	p := must(harness.StartProcess(filepath.Join(c.t.TempDir(), "log"), 1, env,
+		"sh", "testdata/run.sh", language, program))
 	c.t.Cleanup(p.Kill)
 	return func() (handled []string) {
 		if !p.Alive() {

@@ -83,7 +83,8 @@ func (tf terraform) manageACLs() {
 		resource(sarama.AclResourceTransactionalID, "*", sarama.AclPatternLiteral),
 	} {
 		// Each of these operations includes the next, which must not merge them.
-		for _, op := range []sarama.AclOperation{sarama.AclOperationAll, sarama.AclOperationAlter, sarama.AclOperationDescribe} {
+		for _, op := range []sarama.AclOperation{sarama.AclOperationAll, sarama.AclOperationAlter,
+			sarama.AclOperationDescribe} {
 			acl := &sarama.AclCreation{Resource: r, Acl: sarama.Acl{Principal: "User:terraform", Host: "*",
 				Operation: op, PermissionType: sarama.AclPermissionAllow}}
 			resp := must(tf.controller.CreateAcls(&sarama.CreateAclsRequest{Version: 1,

@@ -22,12 +22,11 @@ func git(args ...string) ([]string, error) {
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 || r == '\n' }), nil
 }
 
-// addedFiles lists the working tree's Go files, tracked or not, that are under
-// paths and do not descend from a file of the commit.
-func addedFiles(commit string, paths []string) ([]string, error) {
-	old, err := git("ls-tree", "-rz", "--name-only", commit)
+// goFiles lists the Go files under paths, tracked or not. old has the present names of the commit's files.
+func goFiles(commit string, paths []string) (files, old []string, err error) {
+	old, err = git("ls-tree", "-rz", "--name-only", commit)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// Renames are followed commit by commit, so later edits do not hide a move.
 	for _, command := range [][]string{
@@ -35,7 +34,7 @@ func addedFiles(commit string, paths []string) ([]string, error) {
 	} {
 		renames, err := git(append(command, "-z", "--find-renames", "--diff-filter=R", "--name-status")...)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for rename := range slices.Chunk(renames, 3) { // status, from, to
 			if i := slices.Index(old, rename[1]); i >= 0 {
@@ -44,12 +43,12 @@ func addedFiles(commit string, paths []string) ([]string, error) {
 		}
 	}
 	list := []string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--error-unmatch", "--"}
-	files, err := git(append(list, paths...)...)
+	files, err = git(append(list, paths...)...)
 	slices.Sort(files)
 	return slices.DeleteFunc(files, func(file string) bool {
 		_, err := os.Stat(file)
-		return filepath.Ext(file) != ".go" || slices.Contains(old, file) || os.IsNotExist(err)
-	}), err
+		return filepath.Ext(file) != ".go" || os.IsNotExist(err)
+	}), old, err
 }
 
 // target is a build configuration.
@@ -73,12 +72,15 @@ type job struct {
 	standalone bool // one file that no target builds, such as a program tagged "ignore"
 }
 
-// plan assigns every file to a job.
-func plan(files []string) (jobs []*job, err error) {
+// plan assigns every file to a job, except the exempt ones that only another platform builds.
+func plan(files, exempt []string) (jobs []*job, err error) {
 	for _, file := range files {
 		own, err := jobFor(file)
 		if err != nil {
 			return nil, err
+		}
+		if own.target != targets[0] && slices.Contains(exempt, file) {
+			continue
 		}
 		i := slices.IndexFunc(jobs, func(j *job) bool {
 			return j.target == own.target && j.module == own.module && !j.standalone && !own.standalone

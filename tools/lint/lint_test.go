@@ -20,7 +20,7 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-func TestOnlyAddedFilesAreLinted(t *testing.T) {
+func TestMovedFilesStayExempt(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("git is not installed")
 	}
@@ -42,7 +42,8 @@ func TestOnlyAddedFilesAreLinted(t *testing.T) {
 	}
 	run("add .", "commit -qm edit", "mv staged.go dir/staged.go")
 	write(t, "untracked.go", "")
-	got, err := addedFiles("release", nil)
+	files, exempt, err := goFiles("release", nil)
+	got := slices.DeleteFunc(files, func(file string) bool { return slices.Contains(exempt, file) })
 	if want := []string{"dir/added_test.go", "moved.go", "untracked.go"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
@@ -55,7 +56,8 @@ func TestEveryFileGetsAJob(t *testing.T) {
 		write(t, files[i], "//go:build "+tag+"\n\npackage a\n")
 	}
 	write(t, "nested/go.mod", "")
-	jobs, err := plan(files)
+	write(t, "old_js.go", "package a\n")
+	jobs, err := plan(append(files, "old_js.go"), []string{"a.go", "old_js.go"})
 	var got []string
 	for _, j := range jobs {
 		got = append(got, fmt.Sprintf("%s %v js=%v alone=%v", j.module, j.files, j.goos == "js", j.standalone))
@@ -69,13 +71,15 @@ func TestEveryFileGetsAJob(t *testing.T) {
 	}
 }
 
-func TestOnlyCompileErrorsCountInExemptFiles(t *testing.T) {
-	j := job{files: []string{"new.go"}}
+func TestOnlyCompileErrorsAndStructureCountInExemptFiles(t *testing.T) {
+	j := job{files: []string{"new.go", "old.go"}}
 	got, err := j.findings("/repo", []byte(`{"Issues": [
 		{"FromLinter": "errcheck", "Text": "a", "Pos": {"Filename": "/repo/old.go"}},
 		{"FromLinter": "errcheck", "Text": "b", "Pos": {"Filename": "/repo/new.go"}},
-		{"FromLinter": "typecheck", "Text": "c", "Pos": {"Filename": "/repo/old.go"}}]}`))
-	if want := []string{"new.go:0:0: b (errcheck)", "old.go:0:0: c (typecheck)"}; err != nil || !slices.Equal(got, want) {
+		{"FromLinter": "typecheck", "Text": "c", "Pos": {"Filename": "/repo/old.go"}},
+		{"FromLinter": "lll", "Text": "d", "Pos": {"Filename": "/repo/old.go"}}]}`), []string{"old.go"})
+	want := []string{"new.go:0:0: b (errcheck)", "old.go:0:0: c (typecheck)", "old.go:0:0: d (lll)"}
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
@@ -96,7 +100,7 @@ cat "$report"
 	for checkout := range 2 {
 		t.Chdir(t.TempDir())
 		j := job{module: ".", files: []string{"a.go"}}
-		if findings, err := j.run(linter); err != nil || len(findings) != 1 {
+		if findings, err := j.run(linter, nil); err != nil || len(findings) != 1 {
 			t.Errorf("checkout %d: got %q, %v; want one finding", checkout, findings, err)
 		}
 	}

@@ -1,5 +1,6 @@
-// Command lint runs golangci-lint on every Go file added after a given commit.
-// Files that the commit already had are exempt, even if they were edited or moved.
+// Command lint runs golangci-lint on every Go file. Files that a given commit already had, even if they were edited or
+// moved, are exempt from all linters but those that check the repository's structure, and from those too if only
+// another platform builds them.
 //
 //	lint GOLANGCI-LINT COMMIT [PATH...]
 //
@@ -24,23 +25,26 @@ import (
 
 const cacheVariable = "GOLANGCI_LINT_CACHE"
 
+// structural are the linters from which no file is exempt.
+var structural = []string{"depguard", "forbidigo", "godoclint", "lll"}
+
 func main() {
 	log.SetFlags(0)
 	log.SetPrefix("lint: ")
 	if len(os.Args) < 3 {
 		log.Fatal("usage: lint GOLANGCI-LINT COMMIT [PATH...]")
 	}
-	files, err := addedFiles(os.Args[2], os.Args[3:])
+	files, exempt, err := goFiles(os.Args[2], os.Args[3:])
 	if err != nil {
 		log.Fatal(err)
 	}
-	jobs, err := plan(files)
+	jobs, err := plan(files, exempt)
 	if err != nil {
 		log.Fatal(err)
 	}
 	total := 0
 	for _, j := range jobs {
-		findings, err := j.run(os.Args[1])
+		findings, err := j.run(os.Args[1], exempt)
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -56,7 +60,7 @@ func main() {
 }
 
 // run lints the job's packages and returns the findings in the job's files.
-func (j *job) run(linter string) ([]string, error) {
+func (j *job) run(linter string, exempt []string) ([]string, error) {
 	root, err := os.Getwd()
 	if err != nil {
 		return nil, err
@@ -86,7 +90,7 @@ func (j *job) run(linter string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("golangci-lint in %s for %s: %w", j.module, j.goos, err)
 	}
-	return j.findings(root, report)
+	return j.findings(root, report, exempt)
 }
 
 // cacheDir returns a cache directory that only the checkout at root uses. The linter finds cached
@@ -99,7 +103,7 @@ func cacheDir(root string) string {
 
 // findings filters a JSON report. A compile error counts wherever it is, because
 // it stops all other linters.
-func (j *job) findings(root string, report []byte) (findings []string, err error) {
+func (j *job) findings(root string, report []byte, exempt []string) (findings []string, err error) {
 	var parsed struct {
 		Issues []struct {
 			FromLinter, Text string
@@ -114,8 +118,9 @@ func (j *job) findings(root string, report []byte) (findings []string, err error
 	}
 	for _, issue := range parsed.Issues {
 		file, err := filepath.Rel(root, issue.Pos.Filename)
+		applies := slices.Contains(structural, issue.FromLinter) || !slices.Contains(exempt, file)
 		switch {
-		case issue.FromLinter == "typecheck" || slices.Contains(j.files, file):
+		case issue.FromLinter == "typecheck" || (applies && slices.Contains(j.files, file)):
 			findings = append(findings,
 				fmt.Sprintf("%s:%d:%d: %s (%s)", file, issue.Pos.Line, issue.Pos.Column, issue.Text, issue.FromLinter))
 		case err != nil || !filepath.IsLocal(file):

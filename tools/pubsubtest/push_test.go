@@ -127,7 +127,8 @@ func TestIntegrationPushConfig(t *testing.T) {
 	})
 }
 
-func awaitPushState(t testing.TB, c *client.Client, ref string, want tapedeckv1.PushState) (got *tapedeckv1.PushStatus) {
+func awaitPushState(t testing.TB, c *client.Client, ref string, want tapedeckv1.PushState,
+) (got *tapedeckv1.PushStatus) {
 	t.Helper()
 	eventually(t, func(ctx context.Context) error {
 		s, err := c.GetSubscription(ctx, &tapedeckv1.GetSubscriptionRequest{Subscription: ref})

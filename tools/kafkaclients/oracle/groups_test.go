@@ -148,7 +148,8 @@ func (s *sequence) sync(req *kmsg.SyncGroupRequest) {
 // within ten minutes.
 func (s *sequence) deleteIfUnused(group string) {
 	// Kafka can describe such a group as dead until its next write.
-	isOnlyInKafka := len(describeGroup(s.toKafka, group).Members) == 0 && describeGroup(s.toTapedeck, group).State == "Dead"
+	isOnlyInKafka := len(describeGroup(s.toKafka, group).Members) == 0 &&
+		describeGroup(s.toTapedeck, group).State == "Dead"
 	offsets, _ := s.toKafka.call(&kmsg.OffsetFetchRequest{Version: 5, Group: group}).(*kmsg.OffsetFetchResponse)
 	if isOnlyInKafka && len(offsets.Topics) == 0 {
 		s.toKafka.call(&kmsg.DeleteGroupsRequest{Groups: []string{group}})

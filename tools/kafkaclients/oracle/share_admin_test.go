@@ -115,7 +115,8 @@ func (s *shareSequence) describeOffsets(group string) {
 
 func (s *shareSequence) alterOffsets(group, topic string, partition int32, start int64) {
 	s.send(&kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: partition, StartOffset: start}}}}})
+		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+			{Partition: partition, StartOffset: start}}}}})
 }
 
 func (s *shareSequence) deleteOffsets(group, topic string) {
@@ -131,7 +132,8 @@ func (s *shareSequence) stepConfig(group string) {
 			ResourceTypes: []int8{int8(oneOf(s, kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeTopic, 99))}})
 		return
 	case 1:
-		s.alterConfig(group, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
+		s.alterConfig(group,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
 	default:
 		s.alterConfig(group,
 			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: new(oneOf(s, groupConfigValues[key]...))})

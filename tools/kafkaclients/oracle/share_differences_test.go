@@ -61,7 +61,8 @@ var shareDifferences = []difference{
 			return false
 		}
 		setByTest := matches(`assignment\.interval|assignor\.offload`, m.within) // see kafkaSettings
-		hasOtherDefault := (m.theirs == "2000" && m.ours == "10000") || (matches(`copy\.record`, m.within) && m.ours == "true")
+		hasOtherDefault := (m.theirs == "2000" && m.ours == "10000") ||
+			(matches(`copy\.record`, m.within) && m.ours == "true")
 		return setByTest || hasOtherDefault || m.at(`ConfigSynonyms$`) || lacksOnlyUnusedKeys(m)
 	}},
 	// Kafka would drop the dead letters, or their contents.

@@ -46,8 +46,8 @@ export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-tools build-releases test-integration handler-runs life life-compare test-incidents test-progress test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore test-databases bench-databases stampede aging soak request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
+	compat compat-api compat-schema compat-names build-tools build-releases test-integration test-handlers life life-compare test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
+	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore test-databases bench-databases stampede aging request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -169,9 +169,9 @@ test-integration: setup build build-releases race-concurrent web-test ## run the
 	$(GO) test -vet=off $(SKIP_SLOW) $(SLOW_PACKAGES)
 	@GO='$(GO)' SLICE='$(SLICE)' sh tools/integration.sh
 
-handler-runs: build build-releases ## check what handlers see in our clients and Google's on real nodes: RUNS=200 SEED=1 RUN=Pubsub (test-integration runs one)
-	$(GO) test -tags integration -count 1 -timeout 0 -parallel 4 -run '$(RUN)' -v ./tools/handlertest -args \
-		-clusters 4 -runs $(or $(RUNS),200) -first-seed $(SEED)
+test-handlers: build build-releases ## run workers of every client on real nodes: RUN=Progress/pause/ts; see tools/handlertest
+	cd tools/handlertest && sh testdata/setup-integration.sh && \
+		$(GO) test -tags integration -count 1 -timeout 0 -v -run '^TestIntegration$(RUN)' . -args $(ARGS)
 
 LIFE = $(GO) test -C tools/handlertest -tags integration -count 1 -timeout 1h -run '^TestLife$(1)' -args \
 	-life-table '$(abspath $(or $(TABLE),bin/life.json))' -life-baselines '$(abspath $(BASELINES))'
@@ -183,13 +183,6 @@ life: $(if $(SYSTEM),,build) ## measure eight clients in deploys, kills and othe
 
 life-compare: ## compare the TABLE that make life has written with BASELINES
 	$(call LIFE,Compare)
-
-test-incidents: build ## stage failing consumers on real nodes, and an outage of five minutes (30 s in test-integration); SCREENSHOTS=DIR saves the console's pages
-	cd tools/incidenttest && sh testdata/setup-integration.sh && TAPEDECK_OUTAGE=5m $(GO) test -tags integration -count 1 -timeout 30m -v -run '$(RUN)' .
-
-test-progress: build ## check on real nodes that no worker idles while work waits, and print the times (ten minutes); RUN=pause/ts limits it; ALONE=1 suits a busy machine
-	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationProgress$$/$(RUN)' ./tools/progresstest \
-		$(if $(ALONE),-args -alone)
 
 test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
@@ -267,10 +260,6 @@ sim-scale: ## simulate the loss of a rack and report traffic and time to heal: S
 chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
 	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
 		-old-bin bin/tapedeck-v$(LATEST) $(CHAOS)
-
-soak: TIME = 2h
-soak: build ## run the churn of all three protocols on real nodes, and fail if heap, goroutines or descriptors rise: TIME=2h
-	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -scenario soak $(CHAOS)
 
 bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite

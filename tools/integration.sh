@@ -40,7 +40,7 @@ idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45
 run_idle() {
 	exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "$idle" -skip "$skipped" -count 1 -timeout 30m .
 }
-run_idle tools/progresstest &
+run_idle tools/handlertest &
 sample=$!
 run_idle tools/pubsubtest &
 waiting=$!

@@ -5,7 +5,7 @@ WEB_SCHEMA  := web/client/src/gen
 WEB_ASSETS  := node/live/internal/console/dist
 WEB_BUILD   := npm --prefix web run --silent build --workspace console -- --outDir
 
-.PHONY: bin/handler-worker bin/incident-worker.mjs bin/progress-worker.mjs web web-current web-lint web-node web-test
+.PHONY: bin/handler-worker web web-current web-lint web-node web-test
 
 web-node: ## fail if Node.js is missing or too old for web/
 	@sh tools/toolchains.sh node
@@ -45,16 +45,5 @@ bin/share-worker:
 
 bin/handler-worker-v%: | $(WEB_MODULES)
 	sh tools/release.sh worker $*
-
-# The programs of tools/incidenttest, which builds them itself. The second must find Playwright in node_modules.
-bin/incident-worker.mjs: $(WEB_MODULES)
-	web/node_modules/.bin/rolldown web/testing/incident-worker.ts -p node -o $@
-
-web/node_modules/.cache/screenshots.mjs: web/testing/screenshots.ts web/playwright.config.ts $(WEB_MODULES)
-	web/node_modules/.bin/rolldown $< -p node --external @playwright/test -o $@
-
-# The TypeScript workers of tools/progresstest, which builds them itself.
-bin/progress-worker.mjs: $(WEB_MODULES)
-	web/node_modules/.bin/rolldown web/testing/progress-worker.ts -p node -o $@
 
 include web/playground/playground.mk

@@ -4,10 +4,8 @@ package handlertest
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
-	"github.com/tapedeck/tapedeck/internal/testkit/ports"
 	"github.com/tapedeck/tapedeck/tools/handlertest/life"
 )
 
@@ -36,7 +33,6 @@ type broker interface {
 	keepsOrder() bool
 	// prepare creates a cell's topic and subscription, sets its publish, and returns the addresses for its workers.
 	prepare(*cell) (servers []string)
-	setPaused(c *cell, isPaused bool)
 	isDrained(*cell) bool
 	// markDead sets IsDead of the history's messages.
 	markDead(c *cell, h *life.History, isDrained bool)
@@ -45,7 +41,7 @@ type broker interface {
 
 // startBroker starts a system. Its logs end up in a directory.
 func startBroker(t *testing.T, system, logs string) broker {
-	stage := harness.New(system, t.TempDir(), uint64(*firstSeed))
+	stage := harness.New(system, t.TempDir(), *firstSeed)
 	t.Cleanup(func() {
 		stage.Close()
 		for _, log := range must(filepath.Glob(filepath.Join(stage.Dir, "*.log")))(t) {
@@ -73,22 +69,13 @@ func restartInTurn[S harness.Server](ctx context.Context, nodes []S, awaitWhole 
 }
 
 type tapedeckBroker struct {
-	site
-	kafkaListeners []string
-	version        uint32
+	*site
+	version uint32
 }
 
 func startTapedeck(t *testing.T, stage *harness.Stage) broker {
-	b := &tapedeckBroker{kafkaListeners: must(ports.Reserve(3))(t)}
-	b.cluster = must(stage.NewCluster(3, "--pubsub"))(t)
-	for i, n := range b.cluster.Nodes {
-		n.Flags = []string{"--kafka-listen", b.kafkaListeners[i]}
-	}
-	check(t, b.cluster.Start(t.Context()))
-	b.admin = must(client.New(client.Config{Addresses: b.cluster.Addresses()}))(t)
-	t.Cleanup(b.admin.Close)
-	b.version = must(b.admin.GetCluster(t.Context()))(t).GetClusterVersion()
-	return b
+	s := startSiteOn(t, stage, siteConfig{hasKafka: true})
+	return &tapedeckBroker{s, must(s.admin.GetCluster(t.Context()))(t).GetClusterVersion()}
 }
 
 func (b *tapedeckBroker) newTable() *life.Table {
@@ -106,70 +93,38 @@ func (b *tapedeckBroker) canRun(p cellPlan) bool {
 func (b *tapedeckBroker) keepsOrder() bool { return true }
 
 func (b *tapedeckBroker) prepare(c *cell) (servers []string) {
-	own := b.site
-	own.isPubsub = c.client.protocol == pubsubAPI
-	c.run = &run{site: &own}
-	c.createTopic(c.topic+".dead", 1)
-	c.createTopic(c.topic, lifePartitions)
-	producer := must(b.admin.NewProducer(c.t.Context(), c.topic))(c.t)
-	c.t.Cleanup(func() { check(c.t, producer.Close(context.Background())) })
+	c.site = b.site
+	wanted := setup{partitions: lifePartitions, attempts: life.Attempts}
+	switch c.client.protocol {
+	case nativeAPI:
+		servers = b.cluster.Addresses()
+	case pubsubAPI:
+		c.balancer = startBalancer(c.t, b.cluster.Addresses(), 0)
+		servers = []string{c.pubsubAddress()}
+	case shareGroups:
+		servers = b.brokers
+		// The group is named like the topic, and has Kafka's defaults.
+		c.id = c.topic.name
+		defaults := model.ShareSettings{}.Settings(c.id)
+		wanted.adjust = func(r *tapedeckv1.CreateSubscriptionRequest) {
+			r.AckDeadline = durationpb.New(defaults.AckDeadline)
+			r.MinBackoff = durationpb.New(defaults.MinBackoff)
+			r.MaxBackoff = durationpb.New(defaults.MaxBackoff)
+		}
+	}
+	c.create(wanted)
 	c.publish = func(key, payload string) error {
-		_, err := producer.Publish(c.t.Context(), &client.Message{Key: []byte(key), Payload: []byte(payload)})
+		_, err := c.producers[0].Publish(c.t.Context(), &client.Message{Key: []byte(key), Payload: []byte(payload)})
 		return err
 	}
-
-	if c.isPubsub {
-		c.balancer = startBalancer(c.t, b.cluster.Addresses(), 0)
-		c.createWithPubsubField(fmt.Sprintf(`"deadLetterPolicy": {"deadLetterTopic": "projects/_/topics/%s.dead",
-			"maxDeliveryAttempts": %d}`, c.topic, life.Attempts))
-		return []string{c.balancer.Addr().String()}
-	}
-	s := keyOrdered()
-	s.Topic = c.topic
-	s.Name = "work"
-	s.MaxDeliveryAttempts = life.Attempts
-	s.DeadLetterTopic = c.topic + ".dead"
-	servers = b.cluster.Addresses()
-	if c.client.protocol == shareGroups {
-		// The group is named like the topic, and has Kafka's defaults.
-		defaults := model.ShareSettings{}.Settings(c.topic)
-		s.Name = c.topic
-		s.AckDeadline = durationpb.New(defaults.AckDeadline)
-		s.MinBackoff = durationpb.New(defaults.MinBackoff)
-		s.MaxBackoff = durationpb.New(defaults.MaxBackoff)
-		servers = b.kafkaListeners
-	}
-	must(b.admin.CreateSubscription(c.t.Context(), s))(c.t)
 	return servers
 }
 
-func (b *tapedeckBroker) subscriptionOf(c *cell) string {
-	if c.client.protocol == shareGroups {
-		return c.topic + "/" + c.topic
-	}
-	return c.subscription()
-}
-
-func (b *tapedeckBroker) setPaused(c *cell, isPaused bool) {
-	ctx, ref := c.t.Context(), b.subscriptionOf(c)
-	if isPaused {
-		must(b.admin.PauseSubscription(ctx, &tapedeckv1.PauseSubscriptionRequest{Subscription: ref}))(c.t)
-	} else {
-		must(b.admin.ResumeSubscription(ctx, &tapedeckv1.ResumeSubscriptionRequest{Subscription: ref}))(c.t)
-	}
-}
-
-func (b *tapedeckBroker) isDrained(c *cell) bool {
-	return hasNoLag(b.admin.GetSubscription(c.t.Context(),
-		&tapedeckv1.GetSubscriptionRequest{Subscription: b.subscriptionOf(c)}))
-}
+func (b *tapedeckBroker) isDrained(c *cell) bool { return c.isAcked() }
 
 func (b *tapedeckBroker) markDead(c *cell, h *life.History, _ bool) {
-	letters := c.readLog(c.topic + ".dead")
-	for i, m := range h.Messages {
-		h.Messages[i].IsDead = slices.ContainsFunc(letters, func(l *client.Message) bool {
-			return string(l.Payload) == m.Payload
-		})
+	for _, number := range c.deadLetters() {
+		h.Messages[number].IsDead = true
 	}
 }
 

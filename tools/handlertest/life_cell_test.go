@@ -55,12 +55,8 @@ type sentSignal struct {
 // newCell creates the subscription, and starts all workers. They do not subscribe yet.
 func newCell(t *testing.T, r *lifeRun, p cellPlan) *cell {
 	c := &cell{cellPlan: p, table: r, job: jobLengths[p.jobs], signals: map[*worker][]sentSignal{}}
-	c.testCase = &testCase{
-		t:      t,
-		topic:  strings.ReplaceAll(p.name(), "/", "-"),
-		random: rand.New(rand.NewPCG(uint64(*firstSeed), xxhash.Sum64String(p.event.name+p.jobs))),
-		began:  time.Now().UnixMilli(),
-	}
+	c.testCase = newTestCase(t, nil, strings.ReplaceAll(p.name(), "/", "-"), variant{p.client.name, keyOrdered}, 0)
+	c.random = rand.New(rand.NewPCG(*firstSeed, xxhash.Sum64String(p.event.name+p.jobs)))
 	switch {
 	case p.jobs == "short":
 		c.keys, c.gap = 12, 250*time.Millisecond
@@ -70,29 +66,17 @@ func newCell(t *testing.T, r *lifeRun, p cellPlan) *cell {
 		c.keys, c.gap = 36, 1500*time.Millisecond
 	}
 	servers := r.prepare(c)
-	processes := &pool{program: p.client.program, env: pubsubEnvironment()}
-	processes.log = must(os.Create(filepath.Join(r.dir, c.topic+".stderr")))(t)
-	t.Cleanup(processes.close)
+	own := newProcesses(t, r.dir)
 	for i := range p.event.initial + p.event.spare {
-		s := &settings{Form: "service", Name: fmt.Sprint("worker", i), Topic: c.topic, Servers: servers,
-			Concurrency: 1, DelayMs: int(c.job.Milliseconds())}
-		w := startWorker(t, processes, s)
-		c.workers = append(c.workers, w)
-		if !holdsWithin(patience, 20*time.Millisecond, func() bool { return w.count("ready") > 0 || w.hasEnded() }) {
-			t.Fatalf("%s has not started in %v", w.name, patience)
+		w := c.newWorker(settings{Form: "service", Name: fmt.Sprint("worker", i), Servers: servers,
+			DelayMs: int(c.job.Milliseconds())}, nil)
+		w.runIn(own.startProcess(t, p.client.program, c.topic.name+".stderr", ""))
+		if !holdsWithin(stepLimit, 20*time.Millisecond, func() bool { return w.count("ready") > 0 || w.hasEnded() }) {
+			t.Fatalf("%s has not started in %v", w.Name, stepLimit)
 		}
 		c.checkExits()
 	}
 	return c
-}
-
-func holdsWithin(limit, interval time.Duration, holds func() bool) bool {
-	for deadline := time.Now().Add(limit); !holds(); time.Sleep(interval) {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
 }
 
 // since converts a worker's time to that of the history.
@@ -153,17 +137,7 @@ func (c *cell) signalTime(w *worker, s syscall.Signal) (at time.Duration, wasSen
 
 // busiest returns the worker that has started a handler last.
 func (c *cell) busiest() *worker {
-	busiest, latest := c.workers[0], int64(0)
-	for _, w := range c.workers {
-		w.mu.Lock()
-		for _, e := range w.events {
-			if e.Event == "start" && e.At > latest {
-				busiest, latest = w, e.At
-			}
-		}
-		w.mu.Unlock()
-	}
-	return busiest
+	return slices.MaxFunc(c.workers, func(a, b *worker) int { return a.latestStart().Compare(b.latestStart()) })
 }
 
 // endWorkers kills the remaining workers. It returns the failures of those that should have run or stopped.
@@ -174,9 +148,9 @@ func (c *cell) endWorkers() (failures []string) {
 		switch {
 		case wasKilled:
 		case wasStopped && !holdsWithin(stoppedAt+gracePeriod-c.now(), time.Second, w.hasEnded):
-			failures = append(failures, fmt.Sprintf("%s still runs %v after SIGTERM", w.name, gracePeriod))
+			failures = append(failures, fmt.Sprintf("%s still runs %v after SIGTERM", w.Name, gracePeriod))
 		case w.hasEnded() && (!wasStopped || w.failure != ""):
-			failures = append(failures, fmt.Sprintf("%s has ended: %s", w.name, w.failure))
+			failures = append(failures, fmt.Sprintf("%s has ended: %s", w.Name, w.failure))
 		}
 	}
 	for _, w := range c.workers {
@@ -225,11 +199,8 @@ func (c *cell) publishOne(key int, isBad bool) {
 func (c *cell) history() *life.History {
 	h := &life.History{Messages: c.messages, Pauses: c.pauses, IsOrdered: c.table.keepsOrder(), End: c.now()}
 	for _, w := range c.workers {
-		reported := life.Worker{Name: w.name, Slots: c.client.slots}
-		for _, e := range w.events {
-			if e.Event != "subscribed" {
-				continue
-			}
+		reported := life.Worker{Name: w.Name, Slots: c.client.slots}
+		for _, e := range w.eventsOf("subscribed") {
 			from := c.since(e.At)
 			// The last signal is SIGKILL, and no report follows it.
 			next := slices.IndexFunc(c.signals[w], func(s sentSignal) bool { return s.at >= from })
@@ -238,7 +209,7 @@ func (c *cell) history() *life.History {
 		killedAt, _ := c.signalTime(w, syscall.SIGKILL)
 		for _, call := range w.calls() {
 			if !slices.ContainsFunc(c.messages, func(m life.Message) bool { return m.Payload == call.start.Payload }) {
-				c.t.Fatalf("%s got %q, which nobody has published", w.name, call.start.Payload)
+				c.t.Fatalf("%s got %q, which nobody has published", w.Name, call.start.Payload)
 			}
 			during := life.Interval{From: c.since(call.start.At), To: killedAt}
 			if call.end.At != 0 {
@@ -278,5 +249,5 @@ func (c *cell) saveTimeline(h *life.History) {
 		}
 	}
 	slices.Sort(lines)
-	check(c.t, os.WriteFile(filepath.Join(c.table.dir, c.topic+".log"), []byte(strings.Join(lines, "")), 0o644))
+	check(c.t, os.WriteFile(filepath.Join(c.table.dir, c.topic.name+".log"), []byte(strings.Join(lines, "")), 0o644))
 }

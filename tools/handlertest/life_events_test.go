@@ -91,9 +91,9 @@ func (c *cell) resubscribe() {
 func (c *cell) pause() {
 	c.traffic(leadTime)
 	from := c.now()
-	c.table.setPaused(c, true)
+	c.setPaused(true)
 	c.traffic(15 * time.Second)
-	c.table.setPaused(c, false)
+	c.setPaused(false)
 	c.pauses = append(c.pauses, life.Interval{From: from, To: c.now()})
 	c.traffic(8 * time.Second)
 }

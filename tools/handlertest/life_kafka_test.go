@@ -43,8 +43,6 @@ func (b *kafkaBroker) canRun(p cellPlan) bool {
 
 func (b *kafkaBroker) keepsOrder() bool { return false }
 
-func (b *kafkaBroker) setPaused(c *cell, _ bool) { c.t.Fatal("Kafka cannot pause a group") }
-
 // askEach sends a request to one node after another, until one gives a good response. That finds the leader or the
 // coordinator.
 func askEach[R kmsg.Response](b *kafkaBroker, request kmsg.Request, isGood func(R) bool) (err error) {
@@ -66,7 +64,7 @@ func askEach[R kmsg.Response](b *kafkaBroker, request kmsg.Request, isGood func(
 
 // insist repeats askEach.
 func insist[R kmsg.Response](b *kafkaBroker, request kmsg.Request, isGood func(R) bool) (err error) {
-	holdsWithin(patience, 100*time.Millisecond, func() bool {
+	holdsWithin(stepLimit, 100*time.Millisecond, func() bool {
 		err = askEach(b, request, isGood)
 		return err == nil
 	})
@@ -74,11 +72,11 @@ func insist[R kmsg.Response](b *kafkaBroker, request kmsg.Request, isGood func(R
 }
 
 func (b *kafkaBroker) prepare(c *cell) (servers []string) {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: c.topic, NumPartitions: lifePartitions, ReplicationFactor: 3}
+	topic := kmsg.CreateTopicsRequestTopic{Topic: c.topic.name, NumPartitions: lifePartitions, ReplicationFactor: 3}
 	create := &kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
 	check(c.t, insist(b, create, func(r *kmsg.CreateTopicsResponse) bool { return r.Topics[0].ErrorCode == 0 }))
 	// The group gets its start only when a member fetches, which can be after the first message.
-	configure := kafkatest.ConfigureGroup(c.topic, "share.auto.offset.reset", "earliest")
+	configure := kafkatest.ConfigureGroup(c.topic.name, "share.auto.offset.reset", "earliest")
 	check(c.t, insist(b, configure, func(r *kmsg.IncrementalAlterConfigsResponse) bool {
 		return r.Resources[0].ErrorCode == 0
 	}))
@@ -105,7 +103,7 @@ func (b *kafkaBroker) newProducer(c *cell) func(key, payload string) error {
 		header.MaxTimestamp = header.FirstTimestamp
 		sequences[partition]++
 		batch := kafkatest.Batch(header, nil, kmsg.Record{Key: []byte(key), Value: []byte(payload)})
-		return insist(b, kafkatest.Produce(c.topic, int32(partition), batch), func(r *kmsg.ProduceResponse) bool {
+		return insist(b, kafkatest.Produce(c.topic.name, int32(partition), batch), func(r *kmsg.ProduceResponse) bool {
 			return r.Topics[0].Partitions[0].ErrorCode == 0
 		})
 	}
@@ -114,7 +112,7 @@ func (b *kafkaBroker) newProducer(c *cell) func(key, payload string) error {
 // isDrained reads the lag, because the start offset that Kafka stores can stay behind the last ack.
 func (b *kafkaBroker) isDrained(c *cell) bool {
 	request := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1,
-		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: c.topic}}}
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: c.topic.name}}}
 	err := askEach(b, request, func(r *kmsg.DescribeShareGroupOffsetsResponse) bool {
 		hasNoLag := map[uint32]bool{}
 		for _, topic := range r.Groups[0].Topics {

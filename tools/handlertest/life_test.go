@@ -46,15 +46,15 @@ const kafkaScript = "tools/kafkaclients/testdata/run.sh"
 
 // buildLifeClients installs the libraries and compiles the workers.
 func buildLifeClients(t *testing.T) []lifeClient {
-	buildWorkers(t, *clients)
-	installLibraries(t)
-	runAll(t, "sh "+kafkaScript+" python-install", "make bin/share-worker")
+	install(t, variant{consumer: google}, 0)
+	output(t, "sh "+kafkaScript+" python-install")
+	output(t, "make bin/share-worker")
 	return []lifeClient{
-		{"go", nativeAPI, nativePrograms(*clients)["go"], 1},
-		{"ts", nativeAPI, nativePrograms(*clients)["ts"], 1},
-		{"google-go", pubsubAPI, pubsubPrograms["golang"], 1000},
-		{"google-python", pubsubAPI, pubsubPrograms["python"], 10},
-		{"google-node", pubsubAPI, pubsubPrograms["node"], 1000},
+		{golang, nativeAPI, program(golang, 0), 1},
+		{typescript, nativeAPI, program(typescript, 0), 1},
+		{googleGo, pubsubAPI, program(googleGo, 0), 1000},
+		{googlePython, pubsubAPI, program(googlePython, 0), 10},
+		{googleNode, pubsubAPI, program(googleNode, 0), 1000},
 		{"java", shareGroups, buildJavaWorker(t), 1},
 		{"franz-go", shareGroups, []string{binary("share-worker", 0)}, 1},
 		{"librdkafka", shareGroups, []string{"sh", filepath.Join(root, kafkaScript), "python", "share_worker.py"}, 1},

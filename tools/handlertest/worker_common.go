@@ -15,10 +15,16 @@ import (
 
 // Event is a line of a worker's output.
 type Event struct {
-	Event, Key, Payload, Result string
-	Call, At                    int64
-	Partition                   uint32
-	Offset                      uint64
+	// Event is "ready", "subscribed", "start", "ask", "end", "confirmed" (an exactly-once ack), "published" or "exit".
+	Event string
+	Name  string // of the worker, if its process has several
+	At    int64  // Unix time in milliseconds
+	Call  int64
+	// Result of an end is "succeeded", "failed", "delayed" or "interrupted". That of an exit is its error.
+	Result       string
+	Partition    uint32
+	Offset       uint64
+	Key, Payload string
 }
 
 // Print writes the event with the present time.

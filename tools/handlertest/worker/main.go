@@ -1,42 +1,84 @@
 // Command worker is a member or a publisher of package handlertest. web/testing/worker.ts does the same in TypeScript.
-//
-// The workers of the last release are built from its own source, so the settings must stay compatible with them.
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/tapedeck/tapedeck/client"
 	"github.com/tapedeck/tapedeck/tools/handlertest"
 )
 
-// settings are explained in package handlertest.
-type settings struct {
-	Name, Form, Poison, Topic, CA, TokenFile   string
-	Servers                                    []string
-	Concurrency, DelayMs, MaxExtensionMs, Keys int
-	ReuseBuffers                               bool
+// command is a line of the input, which package handlertest explains. Without a verb, it starts a worker.
+type command struct {
+	Verb, Error string
+	Call        int64
+
+	Name, Form, Poison, Topic, Subscription, Member, CA, TokenFile string
+	Servers                                                        []string
+	Concurrency, BatchSize, DelayMs, MaxExtensionMs, Keys          int
+	Asks, ReuseBuffers, RestartsAtFailure, NoDirect                bool
 }
 
 type event = handlertest.Event
 
-type worker struct {
-	settings
-	calls atomic.Int64
-}
+var (
+	calls   atomic.Int64
+	results sync.Map // a channel for each call that has asked the test
+)
+
+type worker struct{ command }
 
 func main() {
-	w := &worker{}
-	handlertest.Main(&w.settings, w.run)
+	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	stops := map[string]context.CancelFunc{}
+	for input := json.NewDecoder(os.Stdin); ; {
+		var c command
+		if input.Decode(&c) != nil {
+			return
+		}
+		switch c.Verb {
+		case "ping":
+			event{Event: "pong"}.Print()
+		case "stop":
+			stops[c.Name]()
+		case "result":
+			if result, isWaiting := results.Load(c.Call); isWaiting {
+				result.(chan command) <- c
+			}
+		default:
+			var stopped context.Context
+			stopped, stops[c.Name] = context.WithCancel(terminated)
+			go func() {
+				w := &worker{c}
+				exit := event{Event: "exit"}
+				if err := w.run(stopped); err != nil {
+					exit.Result = err.Error()
+				}
+				w.print(exit)
+			}()
+		}
+	}
+}
+
+func (w *worker) print(e event) {
+	e.Name = w.Name
+	e.Print()
 }
 
 func (w *worker) run(stopped context.Context) error {
-	cfg := client.Config{Addresses: w.Servers}
+	cfg := client.Config{Addresses: w.Servers, NoDirect: w.NoDirect}
 	if w.CA != "" {
 		cfg.TLSFiles.CA = w.CA
 		cfg.TokenSource = func(context.Context) (string, error) {
@@ -48,34 +90,49 @@ func (w *worker) run(stopped context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer c.Close()
 	return handlertest.Serve(stopped, w.Form, func(stopped context.Context) error {
 		if w.Form == "publish" {
 			return w.publish(stopped, c)
 		}
-		return w.consume(stopped, c)
+		err := w.consume(stopped, c)
+		for w.RestartsAtFailure && stopped.Err() == nil {
+			time.Sleep(100 * time.Millisecond)
+			err = w.consume(stopped, c)
+		}
+		return err
 	})
 }
 
 func (w *worker) consume(stopped context.Context, c *client.Client) error {
+	stopped, leave := context.WithCancel(stopped)
+	defer leave()
 	ctx := context.Background()
-	s, err := c.Subscribe(ctx, w.Topic+"/work",
+	s, err := c.Subscribe(ctx, w.Topic+"/"+w.Subscription,
+		client.WithMember(w.Member, false),
 		client.WithConcurrency(w.Concurrency),
-		client.WithContinueOnError(func(error) {}),
+		client.WithContinueOnError(nil),
 		client.WithMaxExtension(time.Duration(w.MaxExtensionMs)*time.Millisecond))
 	if err != nil {
 		return err
 	}
 	// An outage can leave the last acks unconfirmed. Their messages then come again, which the test allows.
 	context.AfterFunc(stopped, func() { _ = s.Shutdown(ctx) })
-	event{Event: "subscribed"}.Print()
+	w.print(event{Event: "subscribed"})
+	handle := func(ctx context.Context, batch []*client.Message) error {
+		err := w.handle(ctx, batch...)
+		if err != nil && w.RestartsAtFailure {
+			leave()
+		}
+		return err
+	}
 	switch w.Form {
 	case "batch":
-		const size = 3
-		err = s.RunBatch(ctx, size, func(ctx context.Context, ms []*client.Message) error { return w.handle(ctx, ms...) })
+		err = s.RunBatch(ctx, cmp.Or(w.BatchSize, 3), handle)
 	case "loop":
 		err = w.loop(ctx, s)
 	default:
-		err = s.Run(ctx, func(ctx context.Context, m *client.Message) error { return w.handle(ctx, m) })
+		err = s.Run(ctx, func(ctx context.Context, m *client.Message) error { return handle(ctx, []*client.Message{m}) })
 	}
 	if stopped.Err() != nil && errors.Is(err, client.ErrClosed) {
 		return nil // it was stopped before it began
@@ -97,30 +154,56 @@ func (w *worker) loop(ctx context.Context, s *client.Subscriber) error {
 
 // handle is the application's handler.
 func (w *worker) handle(ctx context.Context, messages ...*client.Message) error {
-	call := w.calls.Add(1)
-	isPoison := false
+	call := calls.Add(1)
+	isPoison, isInstant := false, true
 	for _, m := range messages {
-		event{Event: "start", Call: call, Partition: m.Partition, Offset: m.Offset, Key: string(m.Key),
-			Payload: string(m.Payload)}.Print()
-		isPoison = isPoison || m.Offset == 0
+		w.print(event{Event: "start", Call: call, Partition: m.Partition, Offset: m.Offset, Key: string(m.Key),
+			Payload: string(m.Payload)})
+		isPoison = isPoison || (m.Offset == 0 && w.Poison != "") || handlertest.IsBad(m.Payload)
+		isInstant = isInstant && bytes.HasSuffix(m.Payload, []byte(":instant"))
 	}
-	if (isPoison && w.Poison != "") || handlertest.IsBad(messages[0].Payload) {
+	var result command
+	switch {
+	case w.Asks:
+		result = w.ask(ctx, call)
+	case isPoison:
 		return w.fail(call)
+	case w.DelayMs > 0 && !isInstant:
+		select {
+		case <-time.After(time.Duration(w.DelayMs) * time.Millisecond):
+		case <-ctx.Done():
+		}
 	}
+	outcome, err := "succeeded", ctx.Err()
+	switch {
+	case err != nil:
+		outcome = "interrupted"
+	case result.Error != "":
+		outcome = "failed"
+		err = errors.New(result.Error)
+	case result.DelayMs > 0:
+		outcome = "delayed"
+		messages[0].Nack(time.Duration(result.DelayMs) * time.Millisecond)
+	}
+	w.print(event{Event: "end", Call: call, Result: outcome})
+	return err
+}
+
+// ask returns the test's result for a call, unless ctx ends first.
+func (w *worker) ask(ctx context.Context, call int64) (result command) {
+	answer := make(chan command, 1)
+	results.Store(call, answer)
+	defer results.Delete(call)
+	w.print(event{Event: "ask", Call: call})
 	select {
-	case <-time.After(time.Duration(w.DelayMs) * time.Millisecond):
+	case result = <-answer:
 	case <-ctx.Done():
 	}
-	if err := ctx.Err(); err != nil {
-		event{Event: "end", Call: call, Result: "interrupted"}.Print()
-		return err
-	}
-	event{Event: "end", Call: call, Result: "succeeded"}.Print()
-	return nil
+	return result
 }
 
 func (w *worker) fail(call int64) error {
-	event{Event: "end", Call: call, Result: "failed"}.Print()
+	w.print(event{Event: "end", Call: call, Result: "failed"})
 	switch w.Poison {
 	case "crash":
 		panic("poison")

@@ -1,6 +1,6 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"context"
@@ -17,8 +17,6 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v4"
-
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
 
 const (
@@ -65,7 +63,7 @@ type monitor struct {
 	mu           sync.Mutex
 	scrapes      []map[string]scrape // by subscription
 	expectations map[string]expectation
-	terms        uint64
+	terms        int
 	electedAt    time.Time
 }
 
@@ -111,15 +109,9 @@ func (m *monitor) scrapeNodes(t *testing.T, rules string) {
 }
 
 func (m *monitor) noteElections(ctx context.Context) {
-	cluster, err := m.admin.GetCluster(ctx)
+	terms, err := m.coordinatorTerms(ctx)
 	if err != nil {
 		return // the next scrape sees the new terms
-	}
-	var terms uint64
-	for _, g := range cluster.GetGroups() {
-		if g.GetKind() == tapedeckv1.GroupKind_GROUP_KIND_COORDINATOR {
-			terms += g.GetTerm()
-		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -224,7 +216,7 @@ func (m *monitor) checkAlerts(t *testing.T) {
 	content := object{"rule_files": []string{m.rules}, "evaluation_interval": "15s", "tests": []object{test}}
 	check(t, os.WriteFile(file, must(yaml.Marshal(content))(t), 0o600))
 
-	tools := filepath.SplitList(output(t, "sh", "deploy/testdata/setup-integration.sh"))
+	tools := filepath.SplitList(string(must(exec.Command("sh", root+"/deploy/testdata/setup-integration.sh").Output())(t)))
 	promtool := exec.CommandContext(t.Context(), filepath.Join(tools[0], "promtool"), "test", "rules", file)
 	if out, err := promtool.CombinedOutput(); err != nil {
 		t.Fatalf("promtool: %v\n%s", err, out)

@@ -1,6 +1,6 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
@@ -17,54 +16,36 @@ import (
 // shareTime is the guide's time within which a share of failures is an alarm.
 const shareTime = 2 * time.Minute
 
-// outcomeIncidents once had the diagnosis `ok`, a false alarm, or the wrong culprit.
-var outcomeIncidents = []incident{
-	{name: "broken-worker", modes: []mode{ordered}, only: golang, play: brokenWorker},
-	{name: "partial-outage", modes: []mode{shared}, only: golang, play: partialOutage},
-	{name: "bad-tenant", modes: []mode{keyOrdered}, only: golang, play: badTenant},
-	{name: "full-of-long-jobs", modes: []mode{shared}, only: python, play: fullOfLongJobs},
-	{name: "acks-from-buffer", modes: []mode{shared}, only: python, play: acksFromBuffer},
-	{name: "hung", modes: []mode{ordered, shared}, only: golang, play: hungBesideBuffer},
-	{name: "hung", modes: []mode{ordered, shared}, only: typescript, play: hungBesideBuffer},
-	{name: "endless-nack", modes: allModes, only: golang, play: endlessNack},
-	{name: "endless-nack", modes: allModes, only: typescript, play: endlessNack},
-}
-
-// TestIntegrationOutcomes takes longer than TestIntegrationIncidents, because a share must last for over a minute.
-func TestIntegrationOutcomes(t *testing.T) { playAll(t, outcomeIncidents, golang, typescript, python) }
-
 // hungBesideBuffer has one handler, so the first messages of the other partitions only wait in the buffer.
-func hungBesideBuffer(c *testCase) {
+func hungBesideBuffer(c *incident) {
 	c.handlers = 1
 	hung(c)
 }
 
-func endlessNack(c *testCase) {
+func endlessNack(c *incident) {
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))
-	c.start(c.untilFixed(func(context.Context, int) error { return delayError(5 * time.Second) }))
+	c.begin(c.untilFixed(func(context.Context, int) error { return delayError(5 * time.Second) }))
 	c.expect(c.startTraffic(), finding{cause: "delayed", alarm: true, alert: alertStuck,
 		after: stuckAfter + 5*time.Second})
-	c.finish()
+	c.resolve()
 }
 
 // keepsDeadLetters returns a handler whose failed messages count as handled, because they may become dead letters.
-func (c *testCase) keepsDeadLetters(handle handler) handler {
-	c.cli("update", c.createDeadLetterTopic(c.t, c.topic.name+".dead"))
+func (c *incident) keepsDeadLetters(handle handler) handler {
+	c.addDeadLetters("")
 	return c.untilFixed(func(ctx context.Context, number int) error {
-		c.markHandled(number)
+		c.giveUp(number)
 		return handle(ctx, number)
 	})
 }
 
 // brokenWorker has five workers for four partitions. The first keeps one of them, and fails every message.
-func brokenWorker(c *testCase) {
-	c.start(c.keepsDeadLetters(func(context.Context, int) error { return errOutage }))
+func brokenWorker(c *incident) {
+	c.begin(c.keepsDeadLetters(func(context.Context, int) error { return errOutage }))
 	for i := range 4 {
-		healthy := *c.subscription
-		healthy.member = fmt.Sprint("worker-8", i)
-		healthy.consume(c.recording(succeed))
+		c.start(settings{Member: fmt.Sprint("worker-8", i), Concurrency: c.handlers}, succeed)
 	}
-	eventually(c.t, patience, func() error {
+	c.eventually(patience, func() error {
 		state, err := c.describe()
 		ownsOne := func(m *tapedeckv1.MemberInfo) bool { return m.GetId() == memberName && len(m.GetPartitions()) == 1 }
 		if err == nil && !slices.ContainsFunc(state.GetMembers(), ownsOne) {
@@ -73,7 +54,7 @@ func brokenWorker(c *testCase) {
 		return err
 	})
 	onset := time.Now()
-	c.keepPublishing(time.Second / 2)
+	c.publishEvery(time.Second/2, defaultKeys)
 	c.expect(onset, finding{cause: "failing", alarm: true, alert: alertFailing, after: shareTime, namesMember: true,
 		lastError: errOutage.Error(), summary: "on member " + memberName + ", so its circuit breaker is open"})
 	for _, m := range must(c.describe())(c.t).GetMembers() {
@@ -81,12 +62,12 @@ func brokenWorker(c *testCase) {
 			c.t.Errorf("the row of %s is {%v}", m.GetId(), m.GetDiagnosis())
 		}
 	}
-	c.finish()
+	c.resolve()
 }
 
-func partialOutage(c *testCase) {
+func partialOutage(c *incident) {
 	var calls atomic.Int64
-	c.start(c.keepsDeadLetters(func(context.Context, int) error {
+	c.begin(c.keepsDeadLetters(func(context.Context, int) error {
 		if calls.Add(1)%10 == 0 {
 			return nil
 		}
@@ -94,31 +75,31 @@ func partialOutage(c *testCase) {
 	}))
 	c.expect(c.startTraffic(), finding{cause: "failing", alarm: true, alert: alertFailing, after: shareTime,
 		lastError: errOutage.Error(), summary: "Some messages succeed"})
-	c.finish()
+	c.resolve()
 }
 
 // badTenant fails the messages of four of the keys.
-func badTenant(c *testCase) {
-	c.start(c.keepsDeadLetters(func(_ context.Context, number int) error {
+func badTenant(c *incident) {
+	c.begin(c.keepsDeadLetters(func(_ context.Context, number int) error {
 		if number%8 == 5 {
 			return errPoison
 		}
 		return nil
 	}))
 	onset := time.Now()
-	c.keepPublishing(time.Second / 3)
+	c.publishEvery(time.Second/3, defaultKeys)
 	c.expect(onset, finding{cause: "failing", alarm: true, alert: alertFailing, after: shareTime,
 		lastError: errPoison.Error(), summary: "were dead-lettered"})
-	c.finish()
+	c.resolve()
 }
 
 // The remaining cases are controls.
 
 // watchMembers fails at an alarm or a stalled member until a time.
-func (c *testCase) watchMembers(until time.Time) {
+func (c *incident) watchMembers(until time.Time) {
 	for ; time.Now().Before(until); time.Sleep(time.Second) {
 		state, _ := c.observe() // a describe can fail during an election
-		scraped, _ := c.monitor.latest(c.ref)
+		scraped, _ := c.monitor.latest(c.ref())
 		isStalled := func(m *tapedeckv1.MemberInfo) bool { return m.GetStalledFor() != nil }
 		if slices.ContainsFunc(state.GetMembers(), isStalled) || scraped.value("stalled_members", "") > 0 {
 			c.t.Fatalf("a member is stalled: %v", state.GetMembers())
@@ -129,25 +110,24 @@ func (c *testCase) watchMembers(until time.Time) {
 	if strings.Contains(d.GetAdvice(), "subscription skip") {
 		c.t.Errorf("the advice is %q", d.GetAdvice())
 	}
-	c.screenshot("healthy")
 }
 
 // acksFromBuffer gets all messages at once, and acks ten a second.
-func acksFromBuffer(c *testCase) {
+func acksFromBuffer(c *incident) {
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))
-	c.start(c.untilFixed(takes(time.Second)))
-	c.topic.publish(900)
+	c.begin(c.untilFixed(takes(time.Second)))
+	c.publishNext(900)
 	c.watchMembers(time.Now().Add(controlTime))
-	c.finish()
+	c.resolve()
 }
 
 // fullOfLongJobs has more messages than the library's flow control admits, so it stops reading its stream.
-func fullOfLongJobs(c *testCase) {
-	c.start(func(ctx context.Context, _ int) error { return c.blockAtCulprit(ctx, culprit) })
+func fullOfLongJobs(c *incident) {
+	c.begin(func(ctx context.Context, _ int) error { return c.blockAtCulprit(ctx, culprit) })
 	for range 15 {
-		c.topic.publish(100)
+		c.publishNext(100)
 		time.Sleep(time.Second / 5)
 	}
 	c.watchMembers(time.Now().Add(shareTime))
-	c.finish()
+	c.resolve()
 }

@@ -1,8 +1,9 @@
 //go:build integration
 
-package progresstest
+package handlertest
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -39,11 +40,13 @@ func (b backlog) idealTime() time.Duration {
 }
 
 // stretch returns how much longer than planned the jobs took. A busy machine wakes a sleeping handler late.
-func (b backlog) stretch(calls []call) float64 {
+func (b backlog) stretch(calls []handlerCall) float64 {
 	var planned, actual time.Duration
 	for _, c := range calls {
-		planned += b.jobOf(c.worker)
-		actual += c.end.Sub(c.start)
+		if c.end.At != 0 {
+			planned += b.jobOf(c.worker)
+			actual += time.Duration(c.end.At-c.start.At) * time.Millisecond
+		}
 	}
 	return max(1, actual.Seconds()/max(planned, 1).Seconds())
 }
@@ -57,19 +60,21 @@ func (b backlog) play(c *testCase) {
 	began := time.Now()
 	for i := range fleetSize {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * b.startEvery)))
-		c.start(worker{job: b.jobOf(i)})
+		c.startJobs(b.jobOf(i), settings{})
 	}
 	// The extra time shows by how much a limit was missed.
-	isDone := c.await(began.Add(b.limit()+30*time.Second), func() bool { return c.waiting() == 0 })
+	isDone := c.holdsBy(began.Add(b.limit()+30*time.Second), func() bool { return c.waiting() == 0 })
 	end := time.Now()
-	calls := c.history.calls()
+	calls := c.calls()
 	if isDone {
-		end = slices.MaxFunc(calls, func(x, y call) int { return x.end.Compare(y.end) }).end
+		last := slices.MaxFunc(calls, func(x, y handlerCall) int { return cmp.Compare(x.end.At, y.end.At) })
+		end = time.UnixMilli(last.end.At)
 	}
 	took := end.Sub(began)
 	actual := b
 	actual.job = time.Duration(float64(b.job) * b.stretch(calls))
 	c.measured(isDone && took <= actual.limit(), "%d of %d jobs of %v in %.1fs (ideal %.1fs, limit %.1fs); calls %v",
-		c.history.handledCount(), b.messages, actual.job.Round(b.job/100), took.Seconds(), actual.idealTime().Seconds(),
-		actual.limit().Seconds(), c.history.callsByWorker(fleetSize, began, end))
+		c.handledCount(), b.messages, actual.job.Round(b.job/100), took.Seconds(), actual.idealTime().Seconds(),
+		actual.limit().Seconds(), c.callsByWorker(began, end))
+	c.finish()
 }

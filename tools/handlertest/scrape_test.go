@@ -1,22 +1,21 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"fmt"
 	"regexp"
 	"sync"
-	"testing"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 )
 
-// TestIntegrationManySubscriptionsScrape has far more partitions than get series of their own. Every subscription has
+// scrapeManySubscriptions has far more partitions than get series of their own. Every subscription has
 // a backlog and no consumer, so each needs an alarm.
-func TestIntegrationManySubscriptionsScrape(t *testing.T) {
+func scrapeManySubscriptions(c *testCase) {
 	const topics, perTopic = 100, 100
-	s := startSite(t)
+	t, s := c.t, c.site
 	var creating sync.WaitGroup
 	for i := range topics {
 		name := fmt.Sprint("orders-", i)
@@ -33,11 +32,13 @@ func TestIntegrationManySubscriptionsScrape(t *testing.T) {
 	}
 	creating.Wait()
 	for i := range topics {
-		s.openTopic(t, fmt.Sprint("orders-", i)).publish(1)
+		orders := newTopic(t, s, fmt.Sprint("orders-", i))
+		orders.addProducer(s.admin)
+		orders.publishNext(1)
 	}
 
 	alarm := regexp.MustCompile(`(?m)^tapedeck_subscription_alarm\{cause="(\w+)".*subscription="([^"]+)"\} (\d)$`)
-	eventually(t, time.Minute+2*patience, func() error {
+	c.eventually(time.Minute+2*patience, func() error {
 		series, alarms, unknown := map[string]bool{}, 0, 0
 		for _, n := range s.cluster.Nodes {
 			began := time.Now()

@@ -1,6 +1,6 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"context"
@@ -25,39 +25,7 @@ const (
 var (
 	errPoison = errors.New("zip code is missing")
 	errOutage = errors.New("the database is down")
-
-	allModes = []mode{ordered, shared, keyOrdered}
 )
-
-type incident struct {
-	name  string
-	modes []mode
-	only  string // a kind of consumer
-	play  func(*testCase)
-}
-
-// incidents start in this order, so the long ones come first. The kinds of consumer take turns at the modes.
-var incidents = []incident{
-	{name: "limit", modes: []mode{shared, keyOrdered}, play: limit},
-	{name: "too-slow", modes: allModes, play: tooSlow},
-	{name: "long-job", modes: allModes, play: longJob},
-	{name: "nack-delay", modes: allModes, play: nackDelay},
-	{name: "idle", modes: allModes, play: idle},
-	{name: "no-consumer", modes: allModes, play: noConsumer},
-	{name: "stuck-message", modes: []mode{ordered, keyOrdered}, play: stuckMessage},
-	{name: "bad-job", modes: []mode{shared}, play: badJob},
-	{name: "never-used", modes: []mode{ordered}, only: golang, play: neverUsed},
-	{name: "burst", modes: allModes, play: burst},
-	{name: "stuck-key", modes: []mode{keyOrdered}, play: stuckKey},
-	{name: "hung", modes: allModes, play: hung},
-	{name: "timeout", modes: []mode{keyOrdered}, only: push, play: pushTimeout},
-	{name: "failing", modes: allModes, play: failing},
-	{name: "breaker", modes: allModes, play: openBreaker},
-	{name: "paused", modes: allModes, play: paused},
-	{name: "dead-letter", modes: allModes, play: deadLetter},
-}
-
-func succeed(context.Context, int) error { return nil }
 
 // fail takes a moment, because a Pub/Sub subscription redelivers without a backoff by default.
 func fail(ctx context.Context, err error) error {
@@ -74,7 +42,7 @@ func takes(d time.Duration) handler {
 }
 
 // untilFixed returns a handler that succeeds at once after the incident.
-func (c *testCase) untilFixed(handle handler) handler {
+func (c *incident) untilFixed(handle handler) handler {
 	return func(ctx context.Context, number int) error {
 		if c.isFixed.Load() {
 			return nil
@@ -91,7 +59,7 @@ func poisoned(ctx context.Context, number int) error {
 }
 
 // blockAtCulprit returns from the culprit when it is canceled, or when the incident is over.
-func (c *testCase) blockAtCulprit(ctx context.Context, number int) error {
+func (c *incident) blockAtCulprit(ctx context.Context, number int) error {
 	for number == culprit && !c.isFixed.Load() {
 		if !harness.Sleep(ctx, time.Second) {
 			return ctx.Err()
@@ -101,85 +69,85 @@ func (c *testCase) blockAtCulprit(ctx context.Context, number int) error {
 }
 
 // startTraffic publishes a message for each key, and then one a second. It returns the time of the first.
-func (c *testCase) startTraffic() time.Time {
+func (c *incident) startTraffic() time.Time {
 	onset := time.Now()
-	c.topic.publish(keys)
-	c.keepPublishing(time.Second)
+	c.publishNext(defaultKeys)
+	c.publishEvery(time.Second, defaultKeys)
 	return onset
 }
 
 // reported returns the error that the diagnosis must quote. The guide: "Pub/Sub clients cannot send errors."
-func (c *testCase) reported(err error) string {
-	if c.kind == python {
+func (c *incident) reported(err error) string {
+	if c.isGoogle() {
 		return ""
 	}
 	return err.Error()
 }
 
-func (c *testCase) skipCulprit() {
-	c.cli("skip", fmt.Sprintf("%d/%d --discard", partitionOf(culprit), offsetOf(culprit)))
-	c.markHandled(culprit)
+func (c *incident) skipCulprit() {
+	partition, offset := c.positionOf(culprit)
+	c.cli("skip", fmt.Sprintf("%d/%d --discard", partition, offset))
+	c.giveUp(culprit)
 }
 
-func noConsumer(c *testCase) {
-	stop := c.start(succeed)
-	stop()
+func noConsumer(c *incident) {
+	c.stop(c.begin(succeed))
 	want := finding{cause: "no_consumer", alarm: true, alert: alertBehind, after: time.Minute, isExact: true}
-	if c.kind == push {
+	if c.consumer == push {
 		// The node is the consumer, and it finds the endpoint gone.
 		want = finding{cause: "failing", alarm: true, alert: alertFailing, after: 10 * time.Second, lastError: "refused"}
 	}
 	c.expect(c.startTraffic(), want)
-	c.consume(c.recording(succeed))
-	c.finish()
+	c.consume(succeed)
+	c.resolve()
 }
 
 // neverUsed checks that scrapes alone find a subscription that nobody has consumed or described.
-func neverUsed(c *testCase) {
+func neverUsed(c *incident) {
 	c.want = finding{cause: "no_consumer", alarm: true, alert: alertBehind, after: time.Minute, isExact: true}
 	onset := time.Now()
-	c.topic.publish(keys)
+	c.publishNext(defaultKeys)
 	c.awaitStated(onset, func() error {
 		var s scrape
-		s, c.held = c.monitor.latest(c.ref)
+		s, c.held = c.monitor.latest(c.ref())
 		if !c.showsFinding(s) {
 			return fmt.Errorf("the metrics are %v", s)
 		}
 		return nil
 	})
 	c.t.Logf("no_consumer in a scrape after %.0fs", time.Since(onset).Seconds())
-	c.consume(c.recording(succeed))
-	c.finish()
+	c.consume(succeed)
+	c.resolve()
 }
 
-func stuckMessage(c *testCase) {
-	c.start(poisoned)
+func stuckMessage(c *incident) {
+	c.begin(poisoned)
 	onset := c.startTraffic()
-	c.topic.publish(keys) // one of them waits behind the culprit
+	c.publishNext(defaultKeys) // one of them waits behind the culprit
 	c.expect(onset, finding{cause: "stuck", alarm: true, alert: alertStuck, after: time.Minute, isExact: true,
 		namesCulprit: true, namesMember: true, lastError: c.reported(errPoison)})
 	c.skipCulprit()
-	c.finish()
+	c.resolve()
 }
 
-func stuckKey(c *testCase) {
+func stuckKey(c *incident) {
 	// Without a limit on the backoff, the fix could wait a minute for the next attempt.
 	c.cli("update", fmt.Sprintf("--stuck-after %v --max-backoff 5s", stuckAfter))
-	c.start(c.untilFixed(poisoned))
+	c.begin(c.untilFixed(poisoned))
 	onset := c.startTraffic()
-	c.topic.publish(keys) // one of them waits behind the culprit
+	c.publishNext(defaultKeys) // one of them waits behind the culprit
 	c.expect(onset, finding{cause: "stuck", alarm: true, alert: alertStuck, after: stuckAfter, isExact: true,
 		namesCulprit: true, namesMember: true, lastError: c.reported(errPoison), summary: "A key"})
-	c.finish()
+	c.resolve()
 }
 
-func hung(c *testCase) {
+func hung(c *incident) {
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))
-	if c.kind == push {
+	if c.consumer == push {
 		c.cli("update", "--ack-deadline 10m") // a request can hang only until then; see pushTimeout
 	}
 	var wasCanceled atomic.Bool
-	c.start(func(ctx context.Context, number int) error {
+	c.begin(func(ctx context.Context, number int) error {
 		err := c.blockAtCulprit(ctx, number)
 		if err != nil {
 			wasCanceled.Store(true)
@@ -187,103 +155,102 @@ func hung(c *testCase) {
 		return err
 	})
 	c.expect(c.startTraffic(), finding{cause: "hung", alarm: true, alert: alertStuck, after: stuckAfter, isExact: true,
-		namesCulprit: c.kind != python, blamesNobody: c.kind == python,
-		namesMember: c.kind != push}) // the node does not know where the endpoint runs it
+		namesCulprit: !c.isGoogle(), blamesNobody: c.isGoogle(),
+		namesMember: c.consumer != push}) // the node does not know where the endpoint runs it
 	wasCanceled.Store(false)
 	c.skipCulprit()
-	if c.kind == golang || c.kind == typescript {
-		eventually(c.t, 10*time.Second+slack, func() error { // a heartbeat tells the client, within the session timeout
+	if c.isNative() {
+		c.eventually(10*time.Second+slack, func() error { // a heartbeat tells the client, within the session timeout
 			if !wasCanceled.Load() {
 				return errors.New("the skipped message's handler is not canceled")
 			}
 			return nil
 		})
 	}
-	c.finish()
+	c.resolve()
 }
 
 // pushTimeout hangs with an ack deadline below stuck-after, as the defaults have it. The requests time out, so the
 // message is stuck.
-func pushTimeout(c *testCase) {
+func pushTimeout(c *incident) {
 	const ackDeadline = 3 * time.Second
 	c.cli("update", fmt.Sprintf("--stuck-after %v --ack-deadline %v", stuckAfter, ackDeadline))
-	c.start(c.blockAtCulprit)
+	c.begin(c.blockAtCulprit)
 	onset := c.startTraffic()
-	c.topic.publish(keys) // one of them waits behind the culprit
+	c.publishNext(defaultKeys) // one of them waits behind the culprit
 	// The first timeout counts as a failure of the endpoint.
 	c.expect(onset, finding{cause: "stuck", alarm: true, alert: alertStuck, after: 2*ackDeadline + stuckAfter,
 		namesCulprit: true, namesMember: true, lastError: "no response"})
 	c.skipCulprit()
-	c.finish()
+	c.resolve()
 }
 
-func (c *testCase) startOutage() time.Time {
-	c.start(c.untilFixed(func(ctx context.Context, _ int) error { return fail(ctx, errOutage) }))
+func (c *incident) startOutage() time.Time {
+	c.begin(c.untilFixed(func(ctx context.Context, _ int) error { return fail(ctx, errOutage) }))
 	return c.startTraffic()
 }
 
-func failing(c *testCase) {
+func failing(c *incident) {
 	c.cli("update", "--max-backoff 5s")
 	onset := c.startOutage()
 	c.expect(onset, finding{cause: "failing", alarm: true, alert: alertFailing, after: 10 * time.Second,
 		isExact: true, namesMember: true, lastError: c.reported(errOutage)})
 	c.watch(onset.Add(controlTime)) // its messages must not count as stuck
-	c.finish()
+	c.resolve()
 }
 
-func openBreaker(c *testCase) {
-	dead := c.topic.name + ".dead"
-	c.cli("update", c.createDeadLetterTopic(c.t, dead)+" --circuit-breaker")
+func openBreaker(c *incident) {
+	c.addDeadLetters("--circuit-breaker")
 	// The messages take turns, so all of them use their attempts before the first becomes a dead letter.
 	want := finding{cause: "failing", alarm: true, alert: alertFailing, after: 20 * time.Second, namesMember: true,
 		lastError: c.reported(errOutage), summary: "circuit breaker is open"}
 	onset := c.startOutage()
 	c.expect(onset, want)
 	c.watch(onset.Add(controlTime)) // the wait for retries must not count against the consumer
-	letters := c.deadLetters(c.t, dead)
+	letters := c.deadLetters()
 	if len(letters) != maxDeadLetters {
 		c.t.Errorf("the dead letters are %v; want %d", letters, maxDeadLetters)
 	}
 	for _, number := range letters {
-		c.markHandled(number)
+		c.giveUp(number)
 	}
-	c.finish()
+	c.resolve()
 }
 
 // overload publishes four times as fast as the consumer works. It returns the time after which the oldest message has
 // waited for the guide's minute. Its own job, and one that held it up, do not count.
-func (c *testCase) overload(job time.Duration, handlers int) (onset time.Time, after time.Duration) {
-	c.keepPublishing(job / time.Duration(4*handlers))
+func (c *incident) overload(job time.Duration, handlers int) (onset time.Time, after time.Duration) {
+	c.publishEvery(job/time.Duration(4*handlers), defaultKeys)
 	return time.Now(), ((time.Minute + 2*job) * 4 / 3).Round(time.Second)
 }
 
-func tooSlow(c *testCase) {
+func tooSlow(c *incident) {
 	const job = 4 * time.Second
-	c.start(c.untilFixed(takes(job)))
-	onset, after := c.overload(job, c.concurrency)
+	c.begin(c.untilFixed(takes(job)))
+	onset, after := c.overload(job, c.handlers)
 	c.expect(onset, finding{cause: "too_slow", alarm: true, alert: alertBehind, after: after, hasRates: true})
-	c.finish()
+	c.resolve()
 }
 
-func limit(c *testCase) {
+func limit(c *incident) {
 	const job = 2 * time.Second
 	c.handlers = 10 // as Python has; enough to catch up
 	c.cli("update", "--limit 1")
-	if c.kind == push {
+	if c.consumer == push {
 		c.cli("update", fmt.Sprint("--push-concurrency ", c.handlers))
 	}
-	c.start(takes(job))
+	c.begin(takes(job))
 	onset, after := c.overload(job, 1)
 	c.expect(onset, finding{cause: "limit", alarm: true, alert: alertBehind, after: after, hasRates: true,
 		summary: "max_in_flight"})
 	c.cli("update", "--limit 0")
-	c.finish()
+	c.resolve()
 }
 
 // paused is no alarm in its first hour, unless the backlog may not wait that long.
-func paused(c *testCase) {
+func paused(c *incident) {
 	c.cli("update", fmt.Sprint("--max-backlog-wait ", stuckAfter))
-	c.start(succeed)
+	c.begin(succeed)
 	c.cli("pause", "")
 	onset := c.startTraffic()
 	c.expect(onset, finding{cause: "paused", alarm: true, alert: alertPaused, after: stuckAfter, isExact: true})
@@ -292,14 +259,13 @@ func paused(c *testCase) {
 		c.t.Errorf("%d messages were delivered during the pause", count)
 	}
 	c.cli("resume", "")
-	c.finish()
+	c.resolve()
 }
 
 // deadLetter has a poison message that the closed breaker lets go to the dead letters.
-func deadLetter(c *testCase) {
-	name := c.topic.name + ".dead"
-	c.cli("update", c.createDeadLetterTopic(c.t, name))
-	c.start(poisoned)
+func deadLetter(c *incident) {
+	c.addDeadLetters("")
+	c.begin(poisoned)
 	// The rule looks for an increase between its steps, which are 15 seconds apart.
 	for range 4 {
 		c.awaitScrape(func(s scrape) bool { return s.value("diagnosis", "") == 1 })
@@ -310,9 +276,9 @@ func deadLetter(c *testCase) {
 		_, _ = c.observe() // only for false alarms
 		return s.value("dead_letters_total", "") == 1
 	})
-	c.markHandled(culprit)
-	c.finish()
-	if got := c.deadLetters(c.t, name); !slices.Equal(got, []int{culprit}) {
+	c.giveUp(culprit)
+	c.resolve()
+	if got := c.deadLetters(); !slices.Equal(got, []int{culprit}) {
 		c.t.Errorf("the dead letters are %v, want only %d", got, culprit)
 	}
 }
@@ -320,59 +286,59 @@ func deadLetter(c *testCase) {
 // The remaining cases are controls, which must never be an alarm.
 
 // badJob keeps failing, but holds up no other message.
-func badJob(c *testCase) {
-	c.start(poisoned)
+func badJob(c *incident) {
+	c.begin(poisoned)
 	onset := c.startTraffic()
 	c.expect(onset, finding{cause: "retrying", after: 10 * time.Second, namesCulprit: true})
 	c.watch(onset.Add(controlTime))
 	c.skipCulprit()
-	c.finish()
+	c.resolve()
 }
 
-func idle(c *testCase) {
+func idleConsumer(c *incident) {
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))
-	c.start(succeed)
+	c.begin(succeed)
 	onset := time.Now()
 	c.expect(onset, finding{cause: "ok"})
 	c.watch(onset.Add(controlTime))
-	c.topic.publish(keys) // the quiet time must not count against them
-	c.finish()
+	c.publishNext(defaultKeys) // the quiet time must not count against them
+	c.resolve()
 }
 
-// burst gives the consumer a minute of jobs that are far shorter than stuck-after.
-func burst(c *testCase) {
+// burstOfJobs gives the consumer a minute of jobs that are far shorter than stuck-after.
+func burstOfJobs(c *incident) {
 	const job = 500 * time.Millisecond
 	c.cli("update", fmt.Sprint("--stuck-after ", stuckAfter))
-	c.start(takes(job))
+	c.begin(takes(job))
 	onset := time.Now()
-	c.topic.publish(c.concurrency * int(time.Minute/job))
+	c.publishNext(c.handlers * int(time.Minute/job))
 	c.expect(onset, finding{cause: "behind", after: 40 * time.Second})
-	c.finish()
+	c.resolve()
 }
 
-func longJob(c *testCase) {
-	if c.kind == push {
+func longJob(c *incident) {
+	if c.consumer == push {
 		c.cli("update", "--ack-deadline 10m")
 	}
-	c.start(c.blockAtCulprit)
+	c.begin(c.blockAtCulprit)
 	onset := c.startTraffic()
-	c.expect(onset, finding{cause: "running", after: 10 * time.Second, namesCulprit: c.kind != python,
-		blamesNobody: c.kind == python, namesMember: c.kind != push})
+	c.expect(onset, finding{cause: "running", after: 10 * time.Second, namesCulprit: !c.isGoogle(),
+		blamesNobody: c.isGoogle(), namesMember: c.consumer != push})
 	c.watch(onset.Add(controlTime))
-	c.finish()
+	c.resolve()
 }
 
-func nackDelay(c *testCase) {
+func nackDelay(c *incident) {
 	var wasDelayed atomic.Bool
-	c.start(func(_ context.Context, number int) error {
+	c.begin(func(_ context.Context, number int) error {
 		if number == culprit && !wasDelayed.Swap(true) {
 			return delayError(controlTime)
 		}
 		return nil
 	})
 	want := finding{cause: "delayed", namesCulprit: true}
-	switch c.kind {
-	case python:
+	switch c.consumer {
+	case googlePython:
 		// A nack of Pub/Sub has no delay. The subscription's retry policy sets it.
 		c.cli("update", fmt.Sprintf("--min-backoff %v --max-backoff %v", controlTime, controlTime))
 		want = finding{cause: "retrying", after: 10 * time.Second, namesCulprit: true}
@@ -382,7 +348,7 @@ func nackDelay(c *testCase) {
 	}
 	onset := c.startTraffic()
 	c.expect(onset, want)
-	c.isCatchingUp = c.kind == push // when its requests resume, the other messages have waited for a minute
+	c.isCatchingUp = c.consumer == push // when its requests resume, the other messages have waited for a minute
 	c.watch(onset.Add(controlTime))
-	c.finish()
+	c.resolve()
 }

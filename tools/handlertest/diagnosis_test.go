@@ -1,95 +1,51 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
-	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
 
-// TestIntegrationIncidents runs every incident with every kind of consumer, all at once.
-// It does not run beside the outage, because workers that lack CPU time really are too slow.
-func TestIntegrationIncidents(t *testing.T) { playAll(t, incidents, golang, typescript, python, push) }
+// memberName is the name of an incident's first consumer.
+const memberName = "worker-7"
 
-// startBrowser returns nil unless screenshots are wanted.
-func startBrowser(t *testing.T) *process {
-	if os.Getenv("SCREENSHOTS") == "" {
-		return nil
-	}
-	const program = "web/node_modules/.cache/screenshots.mjs"
-	output(t, "make", "-s", program)
-	return startProcess(t, nil, "node", program)
+// incident is a case whose diagnosis, metrics and alerts must tell what is wrong.
+type incident struct {
+	*testCase
+	handlers int // the number that run at once
+
+	want         finding
+	falseAlarms  []string    // the causes that were reported already
+	isCatchingUp bool        // after an incident that has held messages up
+	held         int         // see expectation
+	isFixed      atomic.Bool // tells the handler that the incident is over
 }
 
-func playAll(t *testing.T, list []incident, kinds ...string) {
-	browser := startBrowser(t)
-	s := startSite(t)
-	m := startMonitor(t, s)
-	var running sync.WaitGroup
-	for turn, kind := range kinds {
-		running.Go(func() {
-			t.Run(kind, func(t *testing.T) { playIncidents(t, list, newConsumer(t, s, kind), turn, m, browser) })
-		})
+// withPushConcurrency gives an endpoint as many requests as an incident's other consumers have handlers.
+func withPushConcurrency(r *tapedeckv1.CreateSubscriptionRequest) {
+	if r.GetPush() != nil {
+		r.Push.Concurrency = defaultPartitions
 	}
-	running.Go(func() { t.Run("lost-dead-letter", func(t *testing.T) { loseDeadLetter(t, s, browser) }) })
-	running.Wait()
-	m.checkAlerts(t)
 }
 
-func playIncidents(t *testing.T, list []incident, c *consumer, turn int, m *monitor, browser *process) {
-	var running sync.WaitGroup
-	for i, incident := range list {
-		if incident.only != "" && incident.only != c.kind {
-			continue
+// stage returns the case that plays an incident.
+func stage(play func(*incident)) func(*testCase) {
+	return func(c *testCase) {
+		c.create(setup{adjust: withPushConcurrency})
+		handlers := defaultPartitions
+		if c.consumer == googlePython {
+			handlers = 10 // the library's default
 		}
-		modes := slices.DeleteFunc(slices.Clone(incident.modes), func(m mode) bool { return !c.supports(m) })
-		// A skip cancels a native client's handler in another way in each mode.
-		if needsEveryMode := incident.name == "hung" && c.supports(ordered); !needsEveryMode {
-			modes = []mode{modes[(i+turn)%len(modes)]}
-		}
-		for _, mode := range modes {
-			name := fmt.Sprintf("%s-%s", incident.name, mode)
-			running.Go(func() {
-				time.Sleep(time.Duration(i) * time.Second) // spreads the load of the set-up
-				t.Run(name, func(t *testing.T) {
-					topic := c.createTopic(t, c.kind+"-"+name)
-					incident.play(&testCase{subscription: c.subscribe(t, topic.name, "work", mode), topic: topic, monitor: m,
-						browser: browser, handled: map[int]bool{}, stopPublishing: func() {}})
-				})
-			})
-		}
+		play(&incident{testCase: c, handlers: handlers})
 	}
-	running.Wait()
-}
-
-// testCase is one incident of one kind of consumer.
-type testCase struct {
-	*subscription
-	topic   *topic
-	monitor *monitor
-	browser *process // nil without screenshots
-
-	want           finding
-	falseAlarms    []string // the causes that were reported already
-	isCatchingUp   bool     // after an incident that has held messages up
-	held           int      // see expectation
-	stopPublishing func()
-	isFixed        atomic.Bool // tells the handler that the incident is over
-
-	mu      sync.Mutex
-	handled map[int]bool
 }
 
 // finding is what a diagnosis must say.
@@ -112,48 +68,25 @@ func causeOf(d *tapedeckv1.Diagnosis) string {
 	return strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "DIAGNOSIS_CAUSE_"))
 }
 
-// start starts the consumer, and waits until it has handled message 0.
-func (c *testCase) start(handle handler) (stop func()) {
-	stop = c.consume(c.recording(func(ctx context.Context, number int) error {
+func (c *incident) consume(handle handler) *worker {
+	return c.start(settings{Member: memberName, Concurrency: c.handlers}, handle)
+}
+
+// begin starts the consumer, and waits until it has handled message 0.
+func (c *incident) begin(handle handler) *worker {
+	w := c.consume(func(ctx context.Context, number int) error {
 		if number == 0 {
 			return nil
 		}
 		return handle(ctx, number)
-	}))
-	c.topic.publish(1)
+	})
+	c.publishNext(1)
 	c.awaitDrained()
-	return stop
-}
-
-func (c *testCase) recording(handle handler) handler {
-	return func(ctx context.Context, number int) error {
-		err := handle(ctx, number)
-		if err == nil {
-			c.markHandled(number)
-		}
-		return err
-	}
-}
-
-func (c *testCase) markHandled(number int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.handled[number] = true
-}
-
-func (c *testCase) handledCount() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.handled)
-}
-
-// keepPublishing publishes until the incident has cleared.
-func (c *testCase) keepPublishing(interval time.Duration) {
-	c.stopPublishing = c.topic.publishEvery(interval)
+	return w
 }
 
 // observe describes the subscription, and fails at any alarm but the expected one.
-func (c *testCase) observe() (*tapedeckv1.GetSubscriptionResponse, error) {
+func (c *incident) observe() (*tapedeckv1.GetSubscriptionResponse, error) {
 	c.t.Helper()
 	state, err := c.describe()
 	d := state.GetDiagnosis()
@@ -170,15 +103,16 @@ func (c *testCase) observe() (*tapedeckv1.GetSubscriptionResponse, error) {
 	return state, err
 }
 
-func (c *testCase) compare(d *tapedeckv1.Diagnosis) error {
+func (c *incident) compare(d *tapedeckv1.Diagnosis) error {
 	want := c.want
-	isCulprit := d.GetPartition() == partitionOf(culprit) && d.GetOffset() == offsetOf(culprit)
+	partition, offset := c.positionOf(culprit)
+	isCulprit := d.GetPartition() == partition && d.GetOffset() == offset
 	var problem string
 	switch {
 	case causeOf(d) != want.cause || d.GetAlarm() != want.alarm:
 		problem = fmt.Sprintf("want the cause %s with alarm=%t", want.cause, want.alarm)
 	case want.namesCulprit && !isCulprit:
-		problem = fmt.Sprintf("want message %d/%d", partitionOf(culprit), offsetOf(culprit))
+		problem = fmt.Sprintf("want message %d/%d", partition, offset)
 	case want.blamesNobody && d.Offset != nil:
 		problem = "want no message"
 	case strings.Contains(d.GetAdvice(), "subscription skip") && (!isCulprit || !d.GetMessageIsCause()):
@@ -200,7 +134,7 @@ func (c *testCase) compare(d *tapedeckv1.Diagnosis) error {
 }
 
 // expect waits until the API and the metrics report an incident that began at onset.
-func (c *testCase) expect(onset time.Time, want finding) {
+func (c *incident) expect(onset time.Time, want finding) {
 	c.t.Helper()
 	c.want = want
 	var state *tapedeckv1.GetSubscriptionResponse
@@ -220,11 +154,10 @@ func (c *testCase) expect(onset time.Time, want finding) {
 		c.t.Errorf("the diagnosis names %q, but the members are %v", d.GetMember(), state.GetMembers())
 	}
 	c.held = c.awaitScrape(c.showsFinding)
-	c.screenshot(want.cause)
 }
 
 // awaitStated polls until try succeeds, which must happen at the time that the guide states.
-func (c *testCase) awaitStated(onset time.Time, try func() error) {
+func (c *incident) awaitStated(onset time.Time, try func() error) {
 	c.t.Helper()
 	for {
 		isLastTry := time.Now().After(c.monitor.deadline(onset, c.want.after))
@@ -233,7 +166,6 @@ func (c *testCase) awaitStated(onset time.Time, try func() error) {
 			break
 		}
 		if isLastTry {
-			c.screenshot("wrong")
 			c.t.Fatalf("after %.0fs: %v", time.Since(onset).Seconds(), err)
 		}
 		time.Sleep(time.Second)
@@ -243,18 +175,18 @@ func (c *testCase) awaitStated(onset time.Time, try func() error) {
 	}
 }
 
-func (c *testCase) showsFinding(s scrape) bool {
+func (c *incident) showsFinding(s scrape) bool {
 	label := fmt.Sprintf("cause=%q", c.want.cause)
 	return s.value("diagnosis", label) == 1 && (s.value("alarm", label) == 1) == c.want.alarm
 }
 
 // awaitScrape returns the index of a future scrape that satisfies a condition.
-func (c *testCase) awaitScrape(holds func(scrape) bool) (index int) {
+func (c *incident) awaitScrape(holds func(scrape) bool) (index int) {
 	c.t.Helper()
-	_, past := c.monitor.latest(c.ref)
-	eventually(c.t, patience, func() error {
+	_, past := c.monitor.latest(c.ref())
+	c.eventually(patience, func() error {
 		var s scrape
-		s, index = c.monitor.latest(c.ref)
+		s, index = c.monitor.latest(c.ref())
 		if index == past || !holds(s) {
 			return fmt.Errorf("the metrics are %v", s)
 		}
@@ -264,7 +196,7 @@ func (c *testCase) awaitScrape(holds func(scrape) bool) (index int) {
 }
 
 // watch fails at a false alarm until a time.
-func (c *testCase) watch(until time.Time) {
+func (c *incident) watch(until time.Time) {
 	c.t.Helper()
 	for ; time.Now().Before(until); time.Sleep(time.Second) {
 		_, _ = c.observe() // a describe can fail during an election
@@ -272,11 +204,11 @@ func (c *testCase) watch(until time.Time) {
 }
 
 // awaitDrained waits until every message is handled and acknowledged, and the diagnosis is ok.
-func (c *testCase) awaitDrained() {
+func (c *incident) awaitDrained() {
 	c.t.Helper()
-	eventually(c.t, patience, func() error {
+	c.eventually(patience, func() error {
 		state, err := c.observe()
-		missing := c.topic.published() - c.handledCount()
+		missing := c.waiting()
 		if err != nil || missing > 0 || state.GetLag() > 0 || causeOf(state.GetDiagnosis()) != "ok" {
 			return errors.Join(err, fmt.Errorf("%d messages are not handled: {%v}", missing, state.GetDiagnosis()))
 		}
@@ -284,13 +216,13 @@ func (c *testCase) awaitDrained() {
 	})
 }
 
-// finish follows the remedy. The finding must clear while publishing goes on.
-func (c *testCase) finish() {
+// resolve follows the remedy. The finding must clear while publishing goes on.
+func (c *incident) resolve() {
 	c.t.Helper()
 	fixedAt := time.Now()
 	c.isFixed.Store(true)
 	c.isCatchingUp = c.want.alert != ""
-	eventually(c.t, patience, func() error {
+	c.eventually(patience, func() error {
 		state, err := c.observe()
 		if d := state.GetDiagnosis(); err != nil || causeOf(d) != "ok" {
 			return errors.Join(err, fmt.Errorf("the diagnosis is still {%v}", d))
@@ -303,23 +235,6 @@ func (c *testCase) finish() {
 	c.stopPublishing()
 	c.awaitDrained()
 	last := c.awaitScrape(func(s scrape) bool { return s.value("diagnosis", `cause="ok"`) == 1 })
-	c.monitor.expect(c.ref, expectation{alert: c.want.alert, held: c.held, last: last})
-}
-
-// screenshot can wait a minute for its turn, so it leaves out what would only repeat a page, or be over by then.
-func (c *testCase) screenshot(cause string) {
-	looksLikeGo := c.kind == typescript || (c.kind == python && cause != "healthy" && cause != "hung")
-	if !looksLikeGo && cause != "ok" && cause != "behind" {
-		saveScreenshot(c.t, c.browser, c.cluster.Nodes[0], c.ref, c.topic.name+"."+cause)
-	}
-}
-
-// saveScreenshot saves a subscription's page and the console's first page, unless browser is nil.
-func saveScreenshot(t *testing.T, browser *process, n *harness.Node, ref, name string) {
-	if browser == nil {
-		return
-	}
-	console, file := "http://"+n.Address+"/console/", filepath.Join(os.Getenv("SCREENSHOTS"), name)
-	browser.command(t, console+"subscriptions/"+ref, file+".png")
-	browser.command(t, console, file+".first-page.png")
+	c.monitor.expect(c.ref(), expectation{alert: c.want.alert, held: c.held, last: last})
+	c.finish()
 }

@@ -1,11 +1,9 @@
 //go:build integration
 
-package incidenttest
+package handlertest
 
 import (
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -17,15 +15,11 @@ import (
 // loseDeadLetter lets retention delete three dead letters: one that waits, one that was dismissed, and one in a topic
 // that a Pub/Sub subscription consumes. Only the first is announced and counted, although somebody has looked at it.
 // The tests in deploy check the alerts' rules.
-func loseDeadLetter(t *testing.T, s *site, browser *process) {
+func loseDeadLetter(c *testCase) {
+	t, s := c.t, c.site
 	tapedeck := func(command string) string {
 		t.Helper()
-		args := append(strings.Fields(command), "--server", s.cluster.Nodes[0].Address)
-		out, err := exec.CommandContext(t.Context(), filepath.Join(root, "bin/tapedeck"), args...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("tapedeck %s: %v\n%s", command, err, out)
-		}
-		return string(out)
+		return output(t, "bin/tapedeck "+command+" --server "+s.cluster.Nodes[0].Address)
 	}
 	backlog := func(name string) *tapedeckv1.DeadLetterBacklog {
 		// A failed request has no backlog, and the caller asks again.
@@ -34,7 +28,7 @@ func loseDeadLetter(t *testing.T, s *site, browser *process) {
 	}
 	awaitMetric := func(name, topic string, least float64) {
 		t.Helper()
-		eventually(t, patience, func() error {
+		c.eventually(patience, func() error {
 			if got := s.letterMetric(t, name, topic); got < least {
 				return fmt.Errorf("%s of %s is %v, want at least %v", name, topic, got, least)
 			}
@@ -49,13 +43,13 @@ func loseDeadLetter(t *testing.T, s *site, browser *process) {
 			tapedeck("subscription create " + name + ".dead/triage --mode shared " +
 				"--pubsub-name projects/p/subscriptions/triage")
 		}
-		topic := s.createTopic(t, name)
+		jobs := newTopic(t, s, name)
+		jobs.create(1)
 		tapedeck("subscription create " + name + "/work --max-attempts 5 --dead-letter-topic " + name + ".dead")
-		topic.publish(1)
-		check(t, topic.producer.Flush(t.Context()))
-		tapedeck(fmt.Sprintf("subscription skip %s/work %d/0", name, partitionOf(0)))
-		eventually(t, patience, func() error {
-			if len(s.deadLetters(t, name+".dead")) == 0 {
+		jobs.publishBacklog(good, 1, 1)
+		tapedeck("subscription skip " + name + "/work 0/0")
+		c.eventually(patience, func() error {
+			if len(c.readLog(name+".dead")) == 0 {
 				return fmt.Errorf("%s has no dead letter", name)
 			}
 			return nil
@@ -77,7 +71,6 @@ func loseDeadLetter(t *testing.T, s *site, browser *process) {
 		}
 	}
 	awaitMetric("lost", waiting+".dead", 1)
-	saveScreenshot(t, browser, s.cluster.Nodes[0], waiting+"/work", "lost-dead-letter")
 	for _, command := range []string{"dlq list " + waiting + ".dead", "dlq redrive " + waiting + ".dead",
 		"subscription get " + waiting + "/work"} {
 		if out := tapedeck(command); !strings.Contains(out, "retention has deleted at most 1 waiting dead letter,") {
@@ -85,7 +78,7 @@ func loseDeadLetter(t *testing.T, s *site, browser *process) {
 		}
 	}
 	for _, name := range []string{consumed, dismissed} {
-		eventually(t, patience, func() error {
+		c.eventually(patience, func() error {
 			topic, err := s.admin.GetTopic(t.Context(), &tapedeckv1.GetTopicRequest{Topic: name + ".dead"})
 			b := backlog(name)
 			if err != nil || topic.GetPartitions()[0].GetLogStart() == 0 || b == nil || b.GetLost() > 0 {
@@ -99,11 +92,9 @@ func loseDeadLetter(t *testing.T, s *site, browser *process) {
 // letterMetric returns the highest value that a node reports for a dead-letter topic.
 func (s *site) letterMetric(t *testing.T, name, topic string) (highest float64) {
 	line := regexp.MustCompile(`(?m)^tapedeck_dead_letter_topic_` + name + `\{.*topic="` + topic + `".*\} (\S+)$`)
-	for _, n := range s.cluster.Nodes {
-		text, _ := s.admin.Metrics(t.Context(), n.Address) // as in Prometheus, a failed scrape has no series
-		if match := line.FindStringSubmatch(text); match != nil {
-			highest = max(highest, must(strconv.ParseFloat(match[1], 64))(t))
-		}
+	text, _ := s.metrics(t.Context()) // as in Prometheus, a failed scrape has no series
+	for _, match := range line.FindAllStringSubmatch(text, -1) {
+		highest = max(highest, must(strconv.ParseFloat(match[1], 64))(t))
 	}
 	return highest
 }

@@ -77,7 +77,6 @@ type load struct {
 	mu       sync.Mutex
 	sent     map[uint64]sentMessage // by payload id
 	ackTimes [partitions][]time.Duration
-	samples  []publishSample
 	failures map[string]int // of publishes, by reason
 	// processed are the payload ids that each subscription's functions were done with.
 	processed map[string]map[uint64]bool
@@ -275,7 +274,6 @@ func (w *writer) one(ctx context.Context, p *client.Producer) bool {
 	if l.cfg.queue {
 		m.Attributes = attributesFor(w.next)
 	}
-	sent := time.Since(l.began)
 	err := p.PublishAsync(ctx, m, func(r client.Result, err error) {
 		if err != nil {
 			l.failed.Add(1)
@@ -287,7 +285,6 @@ func (w *writer) one(ctx context.Context, p *client.Producer) bool {
 		l.lastAck.Store(int64(at))
 		l.mu.Lock()
 		l.sent[id] = sentMessage{at: place{r.Partition, r.Offset}, acked: true}
-		l.samples = append(l.samples, publishSample{sent, at})
 		if int(r.Partition) < partitions {
 			l.ackTimes[r.Partition] = append(l.ackTimes[r.Partition], at)
 		}

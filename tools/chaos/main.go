@@ -34,61 +34,43 @@ import (
 
 // options are the command line's.
 type options struct {
-	keys      int
-	size      int
-	time      time.Duration
-	outage    time.Duration
-	nodes     int
-	losses    int
-	width     int
-	seed      uint64
-	rate      int
-	messages  int
-	scenario  string
-	bin       string
-	oldBin    string
-	keep      bool
-	tmpfs     bool
-	bytes     int64
-	mbit      int64
-	memoryMiB int64
-	pprof     bool
-	faults    string
-	secure    bool
-	tiered    bool
-	features  bool
+	size     int
+	time     time.Duration
+	nodes    int
+	losses   int
+	seed     uint64
+	rate     int
+	scenario string
+	bin      string
+	oldBin   string
+	keep     bool
+	tmpfs    bool
+	faults   string
+	secure   bool
+	tiered   bool
+	features bool
 }
 
 func main() {
 	var o options
-	var gib float64
 	flag.DurationVar(&o.time, "time", 30*time.Second, "duration of fault injection")
 	flag.IntVar(&o.nodes, "nodes", 3, "number of nodes; with 5 the topic has 5 replicas")
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed for the fault schedule")
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
-	flag.IntVar(&o.messages, "messages", 1_000_000, "number of messages in the scheduled and compacted scenarios")
-	flag.IntVar(&o.keys, "keys", 100_000, "keys in the compacted scenario; 0 measures a compaction of distinct keys")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
 	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
 	flag.StringVar(&o.oldBin, "old-bin", fmt.Sprint("bin/tapedeck-v", compat.Floor),
 		"the last release's binary, for the upgrade scenario")
 	flag.IntVar(&o.size, "size", 0, "mean message size in the power-loss scenario (default 400)")
-	flag.IntVar(&o.losses, "losses", 5, "number of losses in the power-loss scenario, and of each kind in failover")
-	flag.IntVar(&o.width, "partitions", 2000, "number of partitions in the scenarios cpu-limit and failover")
+	flag.IntVar(&o.losses, "losses", 5, "number of losses in the power-loss scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
-	flag.Float64Var(&gib, "gib", 1, "data size of the scenarios big-reopen and tiering, in GiB")
-	flag.DurationVar(&o.outage, "outage", time.Minute, "how long the tiering scenario stops the S3 server")
-	flag.Int64Var(&o.mbit, "mbit", 200, "bandwidth into each node in the slow-links scenario, in Mbit/s")
-	flag.Int64Var(&o.memoryMiB, "memory", 512, "memory limit of each node in the noisy-neighbor scenario, in MiB")
-	flag.BoolVar(&o.pprof, "pprof", false, "nodes serve Go's profiles at their port plus 10000")
 	flag.StringVar(&o.faults, "faults", "", "fault kinds for the random scenario, such as kill,full (default: all)")
 	flag.BoolVar(&o.secure, "secure", false, "run with TLS, tokens and permissions")
 	flag.BoolVar(&o.tiered, "tiered", false, "give the random or upgrade scenario an object store and evict quickly")
 	flag.BoolVar(&o.features, "features", false,
 		"add loads for the other features to the random or upgrade scenario (needs kcat)")
 	flag.Parse()
-	o.bytes = int64(gib * (1 << 30))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	err := run(ctx, o)
@@ -110,52 +92,10 @@ type stage struct {
 
 // scenarios by name.
 var scenarios = map[string]func(*stage, context.Context) error{
-	"random":       (*stage).random,
-	"two-of-five":  func(s *stage, ctx context.Context) error { return s.loseMachines(ctx, 5, 2) },
-	"one-of-three": func(s *stage, ctx context.Context) error { return s.loseMachines(ctx, 3, 1) },
-	"kill-leader":  (*stage).killLeader,
-	"replay":       (*stage).replay,
-	"dev-restart":  (*stage).devRestart,
-	"flood":        (*stage).flood,
-	"big-reopen":   (*stage).bigReopen,
-	"disk-full":    (*stage).diskFull,
-	"upgrade":      (*stage).upgrade,
-	"power-loss":   (*stage).powerLoss,
-
-	"noisy-neighbor": (*stage).noisyNeighbor,
-	"tiering":        (*stage).tiering,
-
-	"slow-links":  (*stage).slowLinks,
-	"one-of-four": (*stage).oneOfFour,
-	"grow":        (*stage).grow,
-	"lose-rack":   (*stage).loseRack,
-
-	"compacted": func(s *stage, ctx context.Context) error {
-		return runCompacted(ctx, s.Stage, s.nodes, s.messages, s.keys)
-	},
-	"scheduled": func(s *stage, ctx context.Context) error {
-		return runScheduled(ctx, s.Stage, s.nodes, s.messages, counter)
-	},
-
-	"soak": func(s *stage, ctx context.Context) error { return runSoak(ctx, s.Stage, s.nodes, s.time) },
-
-	"cpu-limit": func(s *stage, ctx context.Context) error {
-		c, err := s.NewCluster(s.nodes)
-		if err != nil {
-			return err
-		}
-		return cpuLimit(ctx, s.Stage, c, s.width, s.rate, s.time)
-	},
-	"failover": func(s *stage, ctx context.Context) error {
-		c, _, err := s.newClusterOnImages(ctx)
-		if err != nil {
-			return err
-		}
-		return livenessFailover(ctx, s.Stage, c, s.width, s.losses)
-	},
-
-	"tls":       (*stage).moveToTLS,
-	"addresses": (*stage).changeAddresses,
+	"random":     (*stage).random,
+	"upgrade":    (*stage).upgrade,
+	"power-loss": (*stage).powerLoss,
+	"tls":        (*stage).moveToTLS,
 }
 
 func scenarioNames() []string { return slices.Sorted(maps.Keys(scenarios)) }
@@ -167,8 +107,8 @@ func run(ctx context.Context, o options) (err error) {
 	if o.nodes != 3 && o.nodes != 5 {
 		return errors.New("-nodes must be 3 or 5")
 	}
-	if o.secure && slices.Contains([]string{"upgrade", "dev-restart", "scheduled", "compacted"}, o.scenario) {
-		return errors.New("-secure: the scenarios upgrade, dev-restart, scheduled and compacted run without TLS")
+	if o.secure && o.scenario == "upgrade" {
+		return errors.New("-secure: the scenario upgrade runs without TLS")
 	}
 	if o.tiered && o.scenario != "random" && o.scenario != "upgrade" {
 		return errors.New("-tiered applies only to the scenarios random and upgrade")
@@ -177,7 +117,7 @@ func run(ctx context.Context, o options) (err error) {
 		return errors.New("-features applies only to the scenarios random and upgrade")
 	}
 	s := &stage{options: o, Stage: harness.New(o.bin, "", o.seed)}
-	s.Secured, s.Profiles = o.secure, o.pprof
+	s.Secured = o.secure
 	if s.Dir, err = os.MkdirTemp("", "tapedeck-chaos-"); err != nil {
 		return err
 	}

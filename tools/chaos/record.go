@@ -35,10 +35,6 @@ type recorder struct {
 	strange error                // something that cannot be recorded was seen
 	clients checker.ClientID
 	direct  atomic.Int64 // calls on the client's default transport
-
-	// Guarded by mu:
-	throttled   int    // calls
-	throttledBy string // the message of the last one
 }
 
 func newRecorder() *recorder {
@@ -72,23 +68,12 @@ func (r *recorder) invoke(client checker.ClientID, request call.Client) callhist
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		respond(result, e)
-		if e != nil && e.Reason == model.ReasonThrottled {
-			r.throttled++
-			r.throttledBy = e.Message
-		}
 		for _, op := range r.history.Ops[first:end] {
 			if op.Reason != "" {
 				r.reasons[op.Reason]++
 			}
 		}
 	}
-}
-
-// throttledCalls returns the number of calls that nodes throttled, and the message of the last one.
-func (r *recorder) throttledCalls() (int, string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.throttled, r.throttledBy
 }
 
 func (r *recorder) complain(format string, args ...any) {

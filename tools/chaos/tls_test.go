@@ -10,10 +10,3 @@ func TestIntegrationMoveToTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 }
-
-func TestIntegrationAddressChangesWithSecurity(t *testing.T) {
-	o := options{scenario: "addresses", secure: true, nodes: 3, seed: 4, rate: 600, bin: "../../bin/tapedeck"}
-	if err := run(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
-}

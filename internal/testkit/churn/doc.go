@@ -1,5 +1,5 @@
 // Package churn is the everyday life of a busy cluster: deploys, and short-lived clients of all three protocols. The
-// aging test runs it in virtual time, and make soak on real processes.
+// aging test runs it in virtual time.
 //
 // Every client has its own connections, and a new name for everything that it creates. The clients run one after the
 // other, so a node should keep the same state after each cycle of them.

@@ -24,8 +24,6 @@ import (
 const (
 	ArchiveTopic        = "archive"
 	ArchiveMessageBytes = 1 << 10
-	// Offsets that are multiples of MarkEvery have the attribute "marked".
-	MarkEvery = 1000
 )
 
 // Archive is a cluster with a real S3 server and a topic in which partition and offset
@@ -113,9 +111,6 @@ func (a *Archive) Publish(ctx context.Context, count uint64) error {
 	for offset := a.End; offset < a.End+count && ctx.Err() == nil; offset++ {
 		for partition := range a.Partitions {
 			m := &client.Message{Payload: ArchivePayload(partition, offset)}
-			if offset%MarkEvery == 0 {
-				m.Attributes = map[string]string{"marked": "yes"}
-			}
 			if err := p.PublishTo(ctx, partition, m, func(r client.Result, err error) {
 				if err != nil || r.Offset != offset {
 					fail(errors.Join(fmt.Errorf("message %d of partition %d: %+v", offset, partition, r), err))

@@ -26,11 +26,8 @@ type Cluster struct {
 	Dir      string
 	Flags    []string // further flags of serve
 	Env      []string // of the nodes; nil: this program's
-	profiles bool     // see Stage
 	Nodes    []*Node
-	// OpenFiles limits the file descriptors of each node, unless it is 0.
-	OpenFiles int
-	Security  *Security
+	Security *Security
 }
 
 // Node is one member of the cluster, whichever process runs it at the moment.
@@ -130,15 +127,12 @@ func (n *Node) Launch() error {
 	args := append([]string{"serve", "--id", n.ID, "--data", n.Data, "--listen", n.Address,
 		cmp.Or(n.Membership, "--peers="+n.Cluster.Peers()), "--log-level", "info"},
 		slices.Concat(n.Cluster.Flags, n.Flags)...)
-	if n.Cluster.profiles {
-		args = append(args, "--pprof", n.ProfileAddress())
-	}
 	secure, err := n.Cluster.Security.serveFlags(n.ID)
 	if err != nil {
 		return err
 	}
 	args = append(args, secure...)
-	bin, args := withFileLimit(n.Cluster.OpenFiles, cmp.Or(n.Bin, n.Cluster.Bin), args)
+	bin := cmp.Or(n.Bin, n.Cluster.Bin)
 	p, err := StartProcess(filepath.Join(n.Cluster.Dir, n.ID+".log"), 1, n.Cluster.Env, bin, args...)
 	if err != nil {
 		return err
@@ -333,12 +327,6 @@ func (c *Cluster) missing(ctx context.Context, gone map[string]Identity) string 
 	return ""
 }
 
-// ProfileAddress returns where the node serves Go's profiles; see Stage.Profiles.
-func (n *Node) ProfileAddress() string {
-	host, port, _ := strings.Cut(n.Address, ":")
-	return host + ":3" + port[1:]
-}
-
 // LedBy lists the partitions that a node leads, as another node knows it.
 func (c *Cluster) LedBy(ctx context.Context, topic, id string) (led []uint32) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -367,44 +355,4 @@ func (n *Node) RestartGracefully(ctx context.Context) error {
 		return err
 	}
 	return n.Cluster.CLI().RunAll(ctx, "cluster wait")
-}
-
-// Terms returns the highest Raft term of each group. A busy node gets a few attempts to respond.
-func (c *Cluster) Terms(ctx context.Context) (map[uint64]uint64, error) {
-	return c.terms(ctx, func(*tapedeckv1.GroupInfo) bool { return true })
-}
-
-// BalancedTerms is Terms for the groups that their preferred replica leads. The others have a transfer to come.
-func (c *Cluster) BalancedTerms(ctx context.Context) (map[uint64]uint64, error) {
-	return c.terms(ctx, func(g *tapedeckv1.GroupInfo) bool {
-		return len(g.GetReplicas()) > 0 && g.GetReplicas()[0].GetNode() == g.GetLeader()
-	})
-}
-
-func (c *Cluster) terms(ctx context.Context, include func(*tapedeckv1.GroupInfo) bool) (map[uint64]uint64, error) {
-	terms := map[uint64]uint64{}
-	for _, n := range c.Nodes {
-		status, err := n.Client.GetCluster(ctx)
-		for attempt := 0; err != nil && attempt < 5 && Sleep(ctx, time.Second); attempt++ {
-			status, err = n.Client.GetCluster(ctx)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the terms of node %s: %w", n.ID, err)
-		}
-		for _, g := range status.GetGroups() {
-			if include(g) {
-				terms[g.GetId()] = max(terms[g.GetId()], g.GetTerm())
-			}
-		}
-	}
-	return terms, nil
-}
-
-// Elections returns the number of terms that have begun since Terms returned before, in the groups of that time.
-func (c *Cluster) Elections(ctx context.Context, before map[uint64]uint64) (count uint64, err error) {
-	after, err := c.Terms(ctx)
-	for group, term := range before {
-		count += max(after[group], term) - term
-	}
-	return count, err
 }

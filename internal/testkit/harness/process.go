@@ -133,14 +133,6 @@ func (p *Process) Said() []byte {
 	return text[p.logFrom:]
 }
 
-// withFileLimit returns a command that runs the given one under ulimit -n, unless limit is 0.
-func withFileLimit(limit int, name string, args []string) (string, []string) {
-	if limit == 0 {
-		return name, args
-	}
-	return "sh", append([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, limit), name}, args...)
-}
-
 // Memory returns a field of the process's status in bytes, such as VmRSS or its high-water mark VmHWM.
 // It returns 0 if the process has ended or the system has no /proc.
 func (p *Process) Memory(field string) int64 {

@@ -21,9 +21,6 @@ type Proxy struct {
 	rate     int64        // bytes per second for all responses together; 0: unlimited
 	DataGets atomic.Int64 // GET requests for data objects and pages
 
-	UploadRate atomic.Int64 // bytes per second towards the server, for all connections together; 0: unlimited
-	Uploaded   atomic.Int64
-
 	mu       sync.Mutex
 	linkFree time.Time
 }
@@ -64,8 +61,6 @@ func (p *Proxy) forwardRequests(client net.Conn) {
 			}
 			time.Sleep(p.delay)
 		}
-		p.Uploaded.Add(int64(n))
-		p.pace(n, p.UploadRate.Load())
 		if _, err := server.Write(buf[:n]); err != nil {
 			return
 		}
@@ -79,18 +74,18 @@ func (p *Proxy) forwardResponses(client, server net.Conn) {
 		if _, err := io.CopyN(client, server, chunk); err != nil {
 			return
 		}
-		p.pace(chunk, p.rate)
+		p.pace(chunk)
 	}
 }
 
 // pace waits until the link is free, and occupies it for the given bytes.
-func (p *Proxy) pace(bytes int, rate int64) {
-	if rate == 0 {
+func (p *Proxy) pace(bytes int) {
+	if p.rate == 0 {
 		return
 	}
 	p.mu.Lock()
 	wait := max(time.Until(p.linkFree), 0)
-	p.linkFree = time.Now().Add(wait + time.Duration(bytes)*time.Second/time.Duration(rate))
+	p.linkFree = time.Now().Add(wait + time.Duration(bytes)*time.Second/time.Duration(p.rate))
 	p.mu.Unlock()
 	time.Sleep(wait)
 }

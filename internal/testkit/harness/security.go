@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -137,12 +136,6 @@ func (s *Security) Transport(t *http.Transport) http.RoundTripper {
 	return securedTransport{Transport: t, security: s}
 }
 
-// TransportAs is Transport with the given token for all requests.
-func (s *Security) TransportAs(token string, t *http.Transport) http.RoundTripper {
-	t.DialTLSContext = s.dial
-	return securedTransport{Transport: t, security: s, token: token}
-}
-
 // Dial opens a TLS connection to a node.
 func (s *Security) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return s.dial(ctx, network, address)
@@ -151,7 +144,6 @@ func (s *Security) Dial(ctx context.Context, network, address string) (net.Conn,
 type securedTransport struct {
 	*http.Transport
 	security *Security
-	token    string // empty: the load's or the admin's
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -163,7 +155,7 @@ func (t securedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		req = req.Clone(req.Context())
 		req.URL.Scheme = "https"
-		req.Header.Set("Authorization", "Bearer "+cmp.Or(t.token, token))
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	return t.Transport.RoundTrip(req)
 }

@@ -23,8 +23,6 @@ type Stage struct {
 	RNG      *rand.Rand // also draws the ports
 	// Secured gives new clusters TLS, tokens and permissions.
 	Secured bool
-	// Profiles makes each node of new clusters serve Go's profiles at its port plus 10000.
-	Profiles bool
 
 	began time.Time
 	undo  []func()
@@ -66,7 +64,7 @@ func (s *Stage) KeepLogs(prefix string) (kept string, _ error) {
 
 // NewCluster chooses addresses; nothing runs yet.
 func (s *Stage) NewCluster(count int, flags ...string) (*Cluster, error) {
-	c := &Cluster{Bin: s.Bin, Dir: s.Dir, Flags: flags, profiles: s.Profiles}
+	c := &Cluster{Bin: s.Bin, Dir: s.Dir, Flags: flags}
 	addresses, err := ports.Reserve(count)
 	for i, address := range addresses {
 		id := fmt.Sprint("n", i+1)

@@ -1,4 +1,4 @@
-# Each target says in one line what it does; `make help` lists them.
+# `make help` lists the targets that have ## and a description, and `make help ALL=1` also those with ###.
 
 SEED     ?= 1
 SEEDS    ?= 1..2000
@@ -45,12 +45,10 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=
 export GORACE ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dist run download demo test unit race race-concurrent race-pure race-seeds check check-million vet house wasm lint format \
-	compat compat-api compat-schema compat-names build-tools build-releases test-integration test-handlers life life-compare test-pubsub test-kafka test-kafka-suites exec-examples bench-pubsub \
-	test-systemd test-chart test-containers test-arm64 kubernetes-manifest kafka-ecosystem kafka-matrix kafka-migration kafka-oracle sim sim-scale replay sweep coverage probes scenarios bugs shrink chaos bench build-bench bench-peers bench-everyday bench-share bench-tiering bench-security sqlstore test-databases bench-databases stampede aging request-costs bench-apply bench-partitions bench-segments bench-sim bench-go bench-disk generate generate-check fuzz clean
+.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' Makefile)
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help: ## list the targets; ALL=1 adds the long tests and the measurements
+	@awk -F ':.* ###? ' '/^[a-z0-9-]+:.* ##$(if $(ALL),#?) / { printf "%-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install Chromium and a C compiler for make test-integration (Debian, as root)
 	@sh tools/setup.sh
@@ -58,7 +56,7 @@ setup: ## install Chromium and a C compiler for make test-integration (Debian, a
 build: ## build bin/tapedeck and bin/tapedeck-sim
 	$(GO) build -o bin/ ./cmd/tapedeck ./cmd/tapedeck-sim
 
-dist: ## build archives, .deb packages and checksums in dist/; PLATFORMS=linux/amd64 limits it
+dist: ## build archives, .deb packages and checksums in dist/: PLATFORMS=linux/amd64
 	@GO='$(GO)' sh tools/dist.sh '$(DIST)' $(PLATFORMS)
 
 run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the following ports
@@ -68,7 +66,7 @@ run: build ## run a temporary cluster of NODES=3 on 127.0.0.1:7070 and the follo
 download:
 	@$(GO) build runtime & $(GO) list -deps ./cmd/tapedeck >/dev/null; wait
 
-demo: download ## build bin/tapedeck, start a cluster and demonstrate publish, pull, ack, replay, tiered storage and failover
+demo: download ## start a cluster, and demonstrate publish, pull, replay, tiered storage and failover
 	$(GO) build -o bin/ ./cmd/tapedeck
 	bin/tapedeck demo
 
@@ -80,35 +78,28 @@ test: PACKAGES = $$($(GO) list -find ./... | grep -vxF "$$($(GO) list -find $(SL
 test: unit ## run the Go tests except the slowest, and simulate TEST_SEEDS
 
 # The tests come first, because they keep every core busy while the packages compile.
-unit: download ## the same with the slowest tests
+unit: download ## run all Go tests that need no other program, and simulate TEST_SEEDS
 	$(GO) test -p 3 -vet=off $(SKIP) $(or $(PACKAGES),./...)
 	@$(MAKE) --no-print-directory sweep SEEDS=$(TEST_SEEDS)
 
-race: race-concurrent race-pure ## run the race detector
-
-race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest tests and those of permissions
+race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest
 	$(GO) test -race -vet=off $(if $(filter 1,$(QUICK)),$(SKIP_SLOW)) \
 		$$($(GO) list ./node/live/... ./node/livetest ./client/... $(if $(filter 1,$(QUICK)),| grep -v /authtest))
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
-race-pure: race-seeds ## test the single-threaded core and node, and simulate RACE_SEEDS with the race detector
-	$(GO) test -race -vet=off ./core/... ./node
-
-race-seeds: ## simulate RACE_SEEDS with the race detector
+race-seeds: ### simulate RACE_SEEDS with the race detector
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
 	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
 
-request-costs: ## check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
+request-costs: ### check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
 	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts' ./node/live -args -cost.scale 1
 
-stampede: ## measure rebalancing when 50 consumers of 200 partitions restart
+stampede: ### measure rebalancing when 50 consumers of 200 partitions restart
 	$(GO) test ./core/subscription -run 'TestStampede$$' -count 1 -v
 
-aging: ## age three nodes by a year of a large user's churn, and by a week of ten times as much (virtual time); CYCLES=6 is a thousandth of it; OUTPUT=DIR saves heap profiles
+aging: ### age three nodes by a year of a large user's churn, and by a week of ten times as much (virtual time); CYCLES=6 is a thousandth of it; OUTPUT=DIR saves heap profiles
 	$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestIntegrationAging$(RUN)' ./node/live \
 		-args -aging.cycles $(or $(CYCLES),1) $(if $(OUTPUT),-aging.output '$(abspath $(OUTPUT))' -test.memprofilerate 8192)
-
-check: vet format house ## run the static checks: vet, format and house
 
 vet: ## run go vet
 	$(GO) vet ./...
@@ -116,56 +107,52 @@ vet: ## run go vet
 format: ## fail if gofmt would change a file
 	@files=$$(find . -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +) && test -z "$$files" || { echo "$$files"; exit 1; }
 
-house: ## check imports, purity and documentation (tools/house)
-	$(GO) test ./tools/house
-
-wasm: ## build the simulated packages for WebAssembly
-	GOOS=js GOARCH=wasm $(GO) build ./core/... ./node ./sim ./checker/... ./web/playground/wasm
-
 lint: ## run the pinned golangci-lint, and search for forbidden words; PATHS=client limits it
 	@grep '^[^#]' tools/lint/words.txt | git grep -InE -f - -- $(or $(PATHS),.) ':!tools/lint/words.txt'; \
 		test $$? = 1 || { echo 'lint: the search for tools/lint/words.txt has failed' >&2; exit 1; }
 	@commit=$$(sh tools/release.sh commit 1) && linter=$$(sh tools/tool.sh golangci-lint) && \
 		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
 
-compat: compat-api compat-schema compat-names ## fail if a program written against the last release would break
-
-compat-api: ## compare the public Go packages with the last release (tools/apicheck)
-	sh tools/release.sh api
-
-compat-schema: ## compare the protobuf schema with the last release (buf breaking; needs npm)
-	sh tools/release.sh schema
-
-compat-names: ## check the released flags, routes, metrics and scenario commands (also part of make test)
+compat: compat-api compat-schema ## fail if a program written against the last release would break
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
 
-test-systemd: ## follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
+# Compares the public Go packages with the last release (tools/apicheck).
+compat-api:
+	sh tools/release.sh api
+
+# Compares the protobuf schema with the last release (buf breaking; needs npm).
+compat-schema:
+	sh tools/release.sh schema
+
+test-systemd: ### follow the deployment page on three emulated Debian machines (as root; about 15 minutes)
 	@GO='$(GO)' bash tools/systemd.sh
 
-test-chart: build build-releases ## run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; five minutes); RUN=Shrink limits it; CHART=DIR tests another chart
+test-chart: build build-releases ### run the Helm chart on Kubernetes' API server and controllers with real nodes (needs micromamba; five minutes); RUN=Shrink limits it; CHART=DIR tests another chart
 	sh deploy/testdata/setup-kubernetes.sh
 	$(GO) test -tags integration -count 1 -timeout 30m -v -run '^TestIntegrationChart$$/($(RUN))' ./deploy \
 		-args -chart '$(abspath $(or $(CHART),deploy/chart))'
 
-test-containers: build-releases ## follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; over an hour on two idle cores)
+test-containers: build-releases ### follow the deployment page with Docker Compose and Kubernetes on emulated machines (as root; needs micromamba; over an hour on two idle cores)
 	@bash tools/containers.sh bin/tapedeck-v$(LATEST)
 
-test-arm64: ## run the demo, the storage tests, a data directory from amd64 and ARM64_SEEDS under qemu-user, which it installs (Debian, as root)
+test-arm64: ### run the demo, the storage tests, a data directory from amd64 and ARM64_SEEDS under qemu-user, which it installs (Debian, as root)
 	@GO='$(GO)' sh tools/arm64.sh $(ARM64_SEEDS)
 
-kubernetes-manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)
+kubernetes-manifest: ### generate deploy/kubernetes.yaml from the Helm chart (needs helm)
 	@bash tools/chart.sh
 
-build-tools: ## build the S3 servers of test-integration, which otherwise builds them on first use
+# Builds the S3 servers of test-integration, which otherwise builds them on first use.
+build-tools:
 	sh tools/tool.sh rclone
 	sh tools/tool.sh versitygw
 
-build-releases: bin/tapedeck-v$(LATEST) ## build the last release from the git history as bin/tapedeck-vN, where N is its cluster version
+# Builds the last release from the git history as bin/tapedeck-vN, where N is its cluster version.
+build-releases: bin/tapedeck-v$(LATEST)
 
 bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
-test-integration: setup build build-releases race-concurrent web-test ## run the slower tests, the race detector, and the tests that need other programs; SLICE=3 runs one slice of the long ones, and QUICK=1 that of this commit
+test-integration: setup build build-releases race-concurrent web-test ## run the slow tests, the race detector and the tests with other programs: SLICE=3
 	$(GO) test -vet=off $(SKIP_SLOW) $(SLOW_PACKAGES)
 	@GO='$(GO)' SLICE='$(SLICE)' sh tools/integration.sh
 
@@ -173,91 +160,74 @@ test-handlers: build build-releases ## run workers of every client on real nodes
 	cd tools/handlertest && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run '^TestIntegration$(RUN)' . -args $(ARGS)
 
-LIFE = $(GO) test -C tools/handlertest -tags integration -count 1 -timeout 1h -run '^TestLife$(1)' -args \
-	-life-table '$(abspath $(or $(TABLE),bin/life.json))' -life-baselines '$(abspath $(BASELINES))'
-
-life: $(if $(SYSTEM),,build) ## measure eight clients in deploys, kills and other events, and compare with BASELINES (ten minutes); CLIENT=java EVENT=kill JOBS=long limit it; SYSTEM=bin/tapedeck-v7 or kafka
-	$(call LIFE,) -first-seed $(SEED) $(if $(AGAIN),-life-again) \
+life: $(if $(SYSTEM),,build) ### measure eight clients in deploys, kills and other events, and compare with BASELINES (ten minutes); CLIENT=java EVENT=kill JOBS=long limit it; SYSTEM=bin/tapedeck-v7 or kafka
+	$(GO) test -C tools/handlertest -tags integration -count 1 -timeout 1h -run '^TestLife' -args \
+		-life-table '$(abspath $(or $(TABLE),bin/life.json))' -life-baselines '$(abspath $(BASELINES))' \
+		-first-seed $(SEED) $(if $(AGAIN),-life-again) \
 		-life-cells '^($(or $(EVENT),.*))/($(or $(CLIENT),.*))/($(or $(JOBS),.*))$$' \
 		-life-system '$(if $(filter kafka,$(SYSTEM)),kafka,$(abspath $(or $(SYSTEM),bin/tapedeck)))'
 
-life-compare: ## compare the TABLE that make life has written with BASELINES
-	$(call LIFE,Compare)
-
-test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages (part of test-integration); RUN=Python limits it
+test-pubsub: build ## test and lint with Google's Pub/Sub clients in four languages: RUN=Python
 	cd tools/pubsubtest && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
-test-kafka: build build-releases ## test with Kafka's clients and tools (part of test-integration); RUN=Java limits it
+test-kafka: build build-releases ## test with Kafka's clients and tools: RUN=Java
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && $(GO) test -tags integration -count 1 -run '$(RUN)' .
 
-test-kafka-suites: build ## run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
+test-kafka-suites: build ### run franz-go's and Watermill's own tests at their full size, and print the counts; RUN=Watermill limits it
 	cd tools/kafkaclients && $(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run '$(RUN).*Suite' . -args -full
 
-kafka-ecosystem: build ## run Spring Kafka, Debezium, Apicurio Registry and the tests of kafka-python and kafka-go (needs Linux, PostgreSQL and Java 25); RUN=Debezium limits it
+kafka-ecosystem: build ### run Spring Kafka, Debezium, Apicurio Registry and the tests of kafka-python and kafka-go (needs Linux, PostgreSQL and Java 25); RUN=Debezium limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build build-releases ## run twelve Kafka clients, three also in the consumer and share protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
+kafka-matrix: build build-releases ### run twelve Kafka clients, three also in the consumer and share protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
 		-matrix-seeds $(or $(MATRIX_SEEDS),1..12) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
 
-kafka-migration: build ## follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
+kafka-migration: build ### follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -run Migration . -args -full
 
-kafka-oracle: build ## compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences; ORACLE_SEED repeats a run
+kafka-oracle: build ### compare the Kafka listener with Apache Kafka in SEQUENCES=10000 random request sequences; ORACLE_SEED repeats a run
 	cd tools/kafkaclients/oracle && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v . -args -sequences $(or $(SEQUENCES),10000) -rapid.seed $(or $(ORACLE_SEED),0)
 
-exec-examples: build ## run the Python, Java and TypeScript examples under tapedeck-sim exec, with and without their bugs (half an hour); RUN=Java limits it
+exec-examples: build ### run the Python, Java and TypeScript examples under tapedeck-sim exec, with and without their bugs (half an hour); RUN=Java limits it
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestExec(ExamplesSweep|Protocols)$$/$(RUN)' . -args -full
-
-sim: build ## run one seed of the simulator: SEED=1
-	bin/tapedeck-sim run --seed $(SEED)
 
 sweep: build ## run many seeds: SEEDS=1..2000
 	bin/tapedeck-sim sweep --seeds $(SEEDS)
 
-replay: ## measure exact replay with the example application's bugs and those planted in client, node/live and net
+replay: ### measure exact replay with the example application's bugs and those planted in client, node/live and net
 	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationReplay' ./cmd/tapedeck-sim -args -full
 
 coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000 SWEEP=flags
 	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) $(SWEEP)
 
-check-million: build ## check a history of a million operations and print time and memory
-	@f=$$(mktemp) && bin/tapedeck-sim draw --operations 1000000 "$$f" && bin/tapedeck-sim check "$$f"; \
-		exit=$$?; rm -f "$$f"; exit $$exit
-
 probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage points
 	bin/tapedeck-sim sweep --seeds $(PROBE_SEEDS) --no-cold
 
-sqlstore: ## test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
+sqlstore: ### test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
 	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)
 
-test-databases: ## test them on PostgreSQL and MariaDB too, and book ORDERS=2000 through kills (part of test-integration; Debian)
+test-databases: ## test the outbox and sqlstore on PostgreSQL and MariaDB (Debian): ORDERS=2000
 	cd client/sqlstore/example && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 2h -parallel 4 -v -run '^TestIntegration$(RUN)' . -args -orders $(or $(ORDERS),2000)
 
-bench-databases: ## compare the outbox's relay with the database's own rate, and sqlstore with that of 0.7.0
+bench-databases: ### compare the outbox's relay with the database's own rate, and sqlstore with that of 0.7.0
 	cd client/sqlstore/example && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -run '^$$' -bench . -benchtime 2x -timeout 1h .
 
-scenarios: ## replay the scenario files
-	$(GO) test ./scenarios
-
-bugs: build ## check that each planted bug is detected: STARTS=1; WRITE=1 updates scenarios/bugs/README.md; REPLAY=1 runs only their scenarios; SLICE=3 limits it
+bugs: build ## check that each planted bug is found: STARTS=1 SLICE=3; REPLAY=1 runs only its scenarios; WRITE=1 updates the report
 	$(if $(SLICE),only=$$(sh tools/slices.sh bugs $(SLICE)) &&) bin/tapedeck-sim bugs --starts $(STARTS) $(if $(SLICE),--only "$$only") \
 		$(if $(WRITE),--write scenarios/bugs/README.md) $(if $(REPLAY),--replay)
 
-shrink: build ## reduce a failing run to a short scenario: SEED=1, or BUG=12 for a planted bug
-	bin/tapedeck-sim shrink $(if $(BUG),--bug $(BUG),--seed $(SEED)) --steps
-
-sim-scale: ## simulate the loss of a rack and report traffic and time to heal: SCALE_NODES=180
+sim-scale: ### simulate the loss of a rack and report traffic and time to heal: SCALE_NODES=180
 	$(GO) test ./sim/internal/workload -run TestRackLoss -count 1 -v -timeout 1h -nodes $(or $(SCALE_NODES),180)
 
-chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults into real processes under load: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
+chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults into real processes: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
 	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
 		-old-bin bin/tapedeck-v$(LATEST) $(CHAOS)
 
@@ -266,58 +236,48 @@ bench: build ## benchmark three local nodes against the hardware baseline; QUICK
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
 	bin/suite $(if $(QUICK),--quick) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
-build-bench: build build-releases ## build the programs of bench-peers, including the last release's suite
+# Builds the programs of bench-peers, including the last release's suite.
+build-bench: build build-releases
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	sh tools/release.sh suite $(LATEST)
 
 PEERS = --peers bin/bench-peers --kafka "$$jars" --baseline bin/tapedeck-v$(LATEST) --baseline-client bin/suite-v$(LATEST)
 
-bench-peers: build-bench ## run bench and compare with Kafka, NATS JetStream and the latest release (over an hour; Kafka needs Java and Maven)
+bench-peers: build-bench ## compare with Kafka, NATS JetStream and the last release (over an hour; needs Maven)
 	jars=$$(sh bench/peers/kafka.sh) && bin/suite $(PEERS) $(if $(QUICK),--quick) $(BENCH)
 
-bench-everyday: build-bench ## compare the everyday workloads with Kafka and the latest release; BENCH='--only fleet --rounds 1' shortens it
+bench-everyday: build-bench ### compare the everyday workloads with Kafka and the latest release; BENCH='--only fleet --rounds 1' shortens it
 	jars=$$(sh bench/peers/kafka.sh) && \
 		bin/suite $(PEERS) --everyday --rounds 3 --duration 2.5s --kafka-warmup 60s --out bench/out/everyday $(BENCH)
 
-bench-share: build ## compare fifty franz-go share consumers on Tapedeck and on Kafka; BENCH='--rounds 1 --kafka-warmup 10s' shortens it
+bench-share: build ### compare fifty franz-go share consumers on Tapedeck and on Kafka; BENCH='--rounds 1 --kafka-warmup 10s' shortens it
 	$(GO) build -o bin/ ./bench/suite
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	jars=$$(sh bench/peers/kafka.sh) && bin/suite --peers bin/bench-peers --kafka "$$jars" --only '^shared-50$$' \
 		--systems 'kafka-default|^kafka-api' --out bench/out/share $(BENCH)
 
-bench-tiering: build ## benchmark replay from a local S3 server (builds versitygw on first use)
+bench-tiering: build ### benchmark replay from a local S3 server (builds versitygw on first use)
 	$(GO) run ./bench/suite --tiering 2.5 $(BENCH)
 
-bench-security: build ## compare the throughput of a secured and a plaintext cluster (about 90 seconds)
+bench-security: build ### compare the throughput of a secured and a plaintext cluster (about 90 seconds)
 	$(GO) run ./bench/suite --secured --systems 'tapedeck|secured' --only '^(eight-partitions|consume-segments)$$' --rounds 7 \
 		--out bench/out/security $(BENCH)
 
-bench-pubsub: build ## compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
+bench-pubsub: build ### compare Google's Go client with native shared mode (Linux, about a minute); BENCH='-size 100'
 	cd tools/pubsubtest && $(GO) test -tags integration -run '^$$' -bench . -benchtime 1x . $(BENCH)
 
-bench-apply: build ## time tapedeck apply for 1,000 topics with their subscriptions and rules, and for finding no difference
-	@bash tools/bench-apply.sh bin/tapedeck
-
-bench-partitions: build build-releases ## measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
+bench-partitions: build build-releases ### measure the idle cost and the start of one node with 50,000 partitions, beside the latest release (Linux)
 	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench LargeNode -benchtime 1x -timeout 30m -baseline ../../bin/tapedeck-v$(LATEST)
 
-bench-segments: build ## measure the start of one node with 500,000 closed segments (Linux; ten minutes and 2 GiB of disk)
+bench-segments: build ### measure the start of one node with 500,000 closed segments (Linux; ten minutes and 2 GiB of disk)
 	$(GO) test ./tools/chaos -tags integration -run '^$$' -bench ManySegments -benchtime 1x -timeout 1h
-
-bench-sim: build ## measure the simulator's speed
-	bin/tapedeck-sim bench
-
-bench-go: ## Go benchmarks of the hot paths, with allocations
-	$(GO) test -run '^$$' -bench . -benchmem ./core/... ./client/...
-
-bench-disk: ## Go benchmarks of journal and segments on this disk
-	$(GO) test -run '^$$' -bench . -benchmem ./disk/...
 
 generate: ## generate Go code from the .proto files (needs npm)
 	sh tools/generate.sh
 
-generate-check: ## fail if the generated code is out of date (needs npm)
+# Fails if the generated code is out of date (needs npm).
+generate-check:
 	sh tools/generate.sh check
 
 fuzz: ## run each fuzz target for FUZZTIME=20s

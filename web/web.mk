@@ -5,9 +5,10 @@ WEB_SCHEMA  := web/client/src/gen
 WEB_ASSETS  := node/live/internal/console/dist
 WEB_BUILD   := npm --prefix web run --silent build --workspace console -- --outDir
 
-.PHONY: bin/handler-worker web web-current web-lint web-node web-test
+.PHONY: bin/handler-worker bin/pubsub-worker bin/share-worker web web-current web-lint web-node web-test
 
-web-node: ## fail if Node.js is missing or too old for web/
+# Fails if Node.js is missing or too old for web/.
+web-node:
 	@sh tools/toolchains.sh node
 
 $(WEB_MODULES): web/package-lock.json | web-node
@@ -17,7 +18,8 @@ web: $(WEB_MODULES) ## regenerate the TypeScript schema and the console's embedd
 	sh tools/generate.sh typescript "$(CURDIR)/$(WEB_SCHEMA)"
 	$(WEB_BUILD) "$(CURDIR)/$(WEB_ASSETS)"
 
-web-current: $(WEB_MODULES) ## fail if make web would change a file
+# Fails if make web would change a file.
+web-current: $(WEB_MODULES)
 	@out=$$(mktemp -d) && trap 'rm -rf "$$out"' EXIT && \
 		sh tools/generate.sh typescript "$$out/schema" && $(WEB_BUILD) "$$out/assets" && \
 		{ diff -rq "$$out/schema" $(WEB_SCHEMA) && diff -rq "$$out/assets" $(WEB_ASSETS) || \
@@ -26,7 +28,7 @@ web-current: $(WEB_MODULES) ## fail if make web would change a file
 web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
-web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes; SLICE=3 skips those of other slices
+web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes: SLICE=3
 	sh web/testing/setup-integration.sh
 	$(if $(SLICE),skipped=$$(sh tools/slices.sh skipped-web $(SLICE)) &&) cd web && npm test $(if $(SLICE),-- --grep-invert "$$skipped")
 
@@ -35,11 +37,9 @@ bin/handler-worker: $(WEB_MODULES)
 	web/node_modules/.bin/rolldown web/testing/worker.ts -p node -o $@.mjs
 	$(GO) build -o $@ ./tools/handlertest/worker
 
-.PHONY: bin/pubsub-worker
 bin/pubsub-worker:
 	$(GO) build -C tools/pubsubtest -o "$(CURDIR)/$@" ./worker
 
-.PHONY: bin/share-worker
 bin/share-worker:
 	$(GO) build -C tools/kafkaclients -o "$(CURDIR)/$@" ./worker
 

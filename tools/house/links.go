@@ -21,7 +21,7 @@ var (
 // the heading if the link has an anchor in a Markdown file.
 func Links(tree fs.FS) (found []Breach, err error) {
 	var texts []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "scenarios/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "scenarios/*.md", "tools/*/*.md"} {
 		list, err := fs.Glob(tree, pattern)
 		if err != nil {
 			return nil, err

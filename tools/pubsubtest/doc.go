@@ -4,4 +4,6 @@
 //
 // By default the libraries contact Google and the instance metadata server. To prevent that, every
 // client takes its address from node.endpoint, names its project, and has credential lookup turned off.
+//
+// `make test-pubsub RUN='(Python|Node|Java)/lint'` only lints the programs.
 package pubsubtest

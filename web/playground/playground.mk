@@ -7,7 +7,7 @@ PLAYGROUND_WASM := web/playground/wasm
 playground: playground-build ## serve the simulator playground at http://127.0.0.1:7079; PORT=N changes the port
 	cd web/playground && npm run preview $(if $(PORT),-- --port $(PORT))
 
-playground-build: $(WEB_MODULES) ## build the playground as static files in web/playground/dist
+playground-build: $(WEB_MODULES) ### build the playground as static files in web/playground/dist
 	GOOS=js GOARCH=wasm $(GO) build -ldflags='-s -w' -o $(PLAYGROUND_WASM)/dist/simulator.wasm ./$(PLAYGROUND_WASM)
 	cp -f "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(PLAYGROUND_WASM)/dist/
 	cd web/playground && npm run build

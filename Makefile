@@ -72,9 +72,12 @@ demo: download ## start a cluster, and demonstrate publish, pull, replay, tiered
 
 SKIP_SLOW = -skip "^($$(. tools/slow-tests.sh && echo "$$slow_tests"))$$"
 SLOW_PACKAGES = $$(. tools/slow-tests.sh && echo "$$slow_packages")
+# The packages that race-concurrent tests. With RACED=1, make test leaves them to it. The client's tests wait longest,
+# so they start first.
+CONCURRENT = ./client/... ./node/live/... ./node/livetest
 
 test: SKIP = $(SKIP_SLOW)
-test: PACKAGES = $$($(GO) list -find ./... | grep -vxF "$$($(GO) list -find $(SLOW_PACKAGES))")
+test: PACKAGES = $$($(GO) list -find ./... | grep -vxF "$$($(GO) list -find $(SLOW_PACKAGES) $(if $(RACED),$(CONCURRENT)))")
 test: unit ## run the Go tests except the slowest, and simulate TEST_SEEDS
 
 # The tests come first, because they keep every core busy while the packages compile.
@@ -84,7 +87,7 @@ unit: download ## run all Go tests that need no other program, and simulate TEST
 
 race-concurrent: ## test node/live, client and segments with the race detector; QUICK=1 skips the slowest
 	$(GO) test -race -vet=off $(if $(filter 1,$(QUICK)),$(SKIP_SLOW)) \
-		$$($(GO) list ./node/live/... ./node/livetest ./client/... $(if $(filter 1,$(QUICK)),| grep -v /authtest))
+		$$($(GO) list $(CONCURRENT) $(if $(filter 1,$(QUICK)),| grep -v /authtest))
 	$(GO) test -race -vet=off -run Straight ./disk/segment
 
 race-seeds: ### simulate RACE_SEEDS with the race detector
@@ -153,7 +156,8 @@ bin/tapedeck-v%:
 	sh tools/release.sh build $*
 
 test-integration: setup build build-releases race-concurrent web-test ## run the slow tests, the race detector and the tests with other programs: SLICE=3
-	$(GO) test -vet=off $(SKIP_SLOW) $(SLOW_PACKAGES)
+	$(GO) test -vet=off $(SKIP_SLOW) ./node/live/internal/authtest \
+		$$($(GO) list -find $(SLOW_PACKAGES) | grep -vxF "$$($(GO) list -find $(CONCURRENT))")
 	@GO='$(GO)' SLICE='$(SLICE)' sh tools/integration.sh
 
 test-handlers: build build-releases ## run workers of every client on real nodes: RUN=Progress/pause/ts; see tools/handlertest

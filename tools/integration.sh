@@ -15,28 +15,33 @@ if [ -n "$slice" ]; then
 	echo "integration: SLICE=$slice skips the other slices of tools/slices.txt"
 fi
 
-# packages_with prints the directories of the test files that match a regular expression.
+# packages_with RUN SKIP prints the directories with a test that go test would run for those expressions.
+# Any other package would be compiled and linked for nothing.
 packages_with() {
-	grep -rlE --include='*_test.go' --exclude-dir=node_modules --exclude-dir=testdata "$1" . | sed 's|/[^/]*$||' | sort -u
-}
-
-packages=$(packages_with "^//go:build (.*[ (])?integration|^func ($slow_processes)\(")
-[ -n "$packages" ] || {
-	echo "integration: no test file has the build tag integration" >&2
-	exit 1
+	grep -roE --include='*_test.go' --exclude-dir=node_modules --exclude-dir=testdata '^func Test[A-Za-z0-9_]*' . |
+		awk -F ':func ' -v run="$1" -v skip="$2" '$2 ~ run && $2 !~ skip { sub("/[^/]*$", "", $1); print $1 }' | sort -u
 }
 
 # These tests only compute and have no deadline in real time. They run at the lowest priority
 # beside the others, which mostly wait.
-computing="$integration_computing|$slow_computing"
-computing_packages=$(packages_with "^func ($computing)\(")
+computing="^($integration_computing|$slow_computing)\$"
+# These tests mostly sleep, for up to nine minutes, and need nothing else installed.
+idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45s'
+others="^(TestIntegration.*|$slow_processes)\$"
+others_skipped="$computing|$idle|$skipped"
+
+packages=$(packages_with "$others" "$others_skipped")
+computing_packages=$(packages_with "$computing" "$skipped")
+[ -n "$packages" ] && [ -n "$computing_packages" ] || {
+	echo "integration: found no tests" >&2
+	exit 1
+}
+
 # shellcheck disable=SC2086 # one argument per package
-nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "^($computing)\$" -skip "$skipped" \
+nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "$computing" -skip "$skipped" \
 	-count 1 -timeout 50m $computing_packages &
 background=$!
 
-# These tests mostly sleep, for up to nine minutes, and need nothing else installed.
-idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45s'
 run_idle() {
 	exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "$idle" -skip "$skipped" -count 1 -timeout 30m .
 }
@@ -51,8 +56,7 @@ for package in $packages; do
 	(
 		cd "$package" &&
 			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
-			"${GO:-go}" test -tags integration -vet=off -run "^(TestIntegration.*|$slow_processes)\$" \
-				-skip "^($computing)\$|$idle|$skipped" -count 1 -timeout 50m .
+			"${GO:-go}" test -tags integration -vet=off -run "$others" -skip "$others_skipped" -count 1 -timeout 50m .
 	) || status=1
 done
 wait "$background" || status=1

@@ -180,6 +180,9 @@ func (g group) play(t *testing.T) {
 	}
 }
 
+// topicName keeps the names short, because a native name has only a hash of a long Pub/Sub project.
+var topicName = strings.NewReplacer("/google-", "-", "/", "-")
+
 // play starts the cases in order, each as soon as there is CPU time for it, and judges them.
 func (s *site) play(t *testing.T, rows []row, seed uint64) {
 	var playing sync.WaitGroup
@@ -194,7 +197,7 @@ func (s *site) play(t *testing.T, rows []row, seed uint64) {
 				defer release()
 				defer noteCreated()
 				t.Run(name, func(t *testing.T) {
-					c := newTestCase(t, s, fmt.Sprint(strings.ReplaceAll(name, "/", "-"), "-", seed), v, seed)
+					c := newTestCase(t, s, fmt.Sprint(topicName.Replace(name), "-", seed), v, seed)
 					c.isTimed = r.load != idle
 					c.noteCreated = noteCreated
 					r.play(c)

@@ -131,8 +131,8 @@ var longStalls = []row{
 var backlogs = []row{
 	{"bad-5000", withPush, moderate, badMessages(burst{bad, 5000, 6 * time.Second}, goodBurst)},
 	// It has more partitions than the breaker's budget. The second row is its control.
-	{"few-bad-16", inOrder, light, fewBadMessages(setup{partitions: 16})},
-	{"few-bad-16-off", inOrder, light, fewBadMessages(setup{partitions: 16, adjust: withoutBreaker})},
+	{"few-bad-16", inOrder, heavy, fewBadMessages(setup{partitions: 16})},
+	{"few-bad-16-off", inOrder, heavy, fewBadMessages(setup{partitions: 16, adjust: withoutBreaker})},
 	{"1s-together", competing, moderate, backlog{job: job1s, messages: 200, keys: 100}.play},
 	{"1s-staggered", competing, moderate, backlog{job: job1s, messages: 155, keys: 100, startEvery: time.Second}.play},
 	{"1s-slow", competing, moderate, backlog{job: job1s, messages: 182, keys: 100, hasSlowWorker: true}.play},

@@ -25,7 +25,7 @@ import (
 //   - A body is returned only for the same compressed bytes. No hash stands in for them, so a publisher cannot
 //     forge a batch that reads as another topic's.
 //
-// TestStoredBatchesHaveOneDecoder in tools/house fails for a reader that goes around this package.
+// make lint fails for a reader that goes around this package.
 
 const (
 	// minCachedBytes is the size from which decompressing a body costs more than the rest of a small pull.

@@ -1,2 +1,0 @@
-// Package incidenttest is empty: its cases are in package handlertest.
-package incidenttest

@@ -1,2 +1,0 @@
-// Package progresstest is empty: its cases are in package handlertest.
-package progresstest

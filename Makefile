@@ -96,7 +96,7 @@ race-pure: race-seeds ## test the single-threaded core and node, and simulate RA
 
 race-seeds: ## simulate RACE_SEEDS with the race detector
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
-	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
+	bin/tapedeck-sim-race sweep --suite all --seeds $(RACE_SEEDS)
 
 request-costs: ## check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
 	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts' ./node/live -args -cost.scale 1
@@ -222,21 +222,25 @@ exec-examples: build ## run the Python, Java and TypeScript examples under taped
 sim: build ## run one seed of the simulator: SEED=1
 	bin/tapedeck-sim run --seed $(SEED)
 
-sweep: build ## run many seeds: SEEDS=1..2000
+SUITE_SEEDS ?= 1..12
+sweep: build ## run many seeds under faults, and a few of the other suites: SEEDS=1..2000 SUITE_SEEDS=1..12
 	bin/tapedeck-sim sweep --seeds $(SEEDS)
+	@for suite in model progress contracts; do \
+		echo "suite     $$suite" && bin/tapedeck-sim sweep --suite $$suite --seeds $(SUITE_SEEDS) || exit; \
+	done
 
 replay: ## measure exact replay with the example application's bugs and those planted in client, node/live and net
 	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationReplay' ./cmd/tapedeck-sim -args -full
 
 coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000 SWEEP=flags
-	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) $(SWEEP)
+	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) --suite all $(SWEEP)
 
 check-million: build ## check a history of a million operations and print time and memory
 	@f=$$(mktemp) && bin/tapedeck-sim draw --operations 1000000 "$$f" && bin/tapedeck-sim check "$$f"; \
 		exit=$$?; rm -f "$$f"; exit $$exit
 
 probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage points
-	bin/tapedeck-sim sweep --seeds $(PROBE_SEEDS) --no-cold
+	bin/tapedeck-sim sweep --suite all --seeds $(PROBE_SEEDS) --no-cold
 
 sqlstore: ## test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
 	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)

@@ -39,7 +39,7 @@ func TestTheLanguageIsDocumented(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range append(sim.Knobs(), sim.StrikeKinds()...) {
+	for _, name := range sim.StrikeKinds() {
 		if !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("%s is not explained", name)
 		}

@@ -44,6 +44,9 @@ type (
 	Choices = config.Choices
 	// Strike is one fault at a given time; see [config.Strike].
 	Strike = config.Strike
+	// Suite is a part of a seed that runs on its own, with Options.In: "faults" (the default), "model",
+	// "progress", "contracts" or "all".
+	Suite = config.Suite
 	// Tape supplies a run's random decisions as bytes; see [random.Tape].
 	Tape = random.Tape
 )

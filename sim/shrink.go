@@ -144,6 +144,7 @@ func (s *Shrinker) work() {
 // load drops clients, then what those that are left do.
 func (s *Shrinker) load() {
 	s.try("no contract", func(o *config.Options) { o.Load.Contract = 0 })
+	s.try("no reference model", func(o *config.Options) { o.Load.Model = 0 })
 	s.try("no progress run", func(o *config.Options) { o.Load.Progress = 0 })
 	s.work()
 	counts := func(o *config.Options) map[string]*int {

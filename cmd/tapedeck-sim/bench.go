@@ -47,6 +47,7 @@ func (c *benchCommand) Run(out *output) (err error) {
 		t.seeds, t.events, core, float64(t.events)/core, core/float64(t.seeds))
 	fmt.Fprintf(out, "          a seed; %.0f virtual seconds, %.0f times processor time; %.2f allocations an event\n",
 		t.virtual.Seconds(), t.virtual.Seconds()/core, float64(made)/float64(t.events))
+	t.printFaultTime(out, core)
 	began = cpuTime()
 	r := sim.Run(sim.Light(c.Light), nil)
 	out.worsen(r.Exit)

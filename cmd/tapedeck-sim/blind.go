@@ -102,7 +102,8 @@ func (c *blindCommand) sweep(root, temp string, b *bug) (r blindResult) {
 		return blindResult{err: err}
 	}
 	defer func() { _ = os.Remove(binary) }() // the temporary directory goes later in any case
-	cmd := exec.Command(binary, "sweep", "--first", "--workers=1", "--seeds=1..1000000000", "--cpu="+c.CPU.String())
+	cmd := exec.Command(binary, "sweep", "--first", "--workers=1", "--suite=all", "--seeds=1..1000000000",
+		"--cpu="+c.CPU.String())
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	printed, err := cmd.Output()
 	if r.seed, r.why = firstVerdict(string(printed)); err != nil && r.seed == 0 {
@@ -122,7 +123,8 @@ func (c *blindCommand) report(out *output, bugs []bug, results []blindResult) (e
 			err, seed = errors.Join(err, r.err), "ERROR"
 		} else if r.seed > 0 {
 			seed, check = fmt.Sprint(r.seed), checkerOf(r.why)
-			if control, _ := (&sweepCommand{}).runSeed(uint64(r.seed)); control.Exit != sim.Passed {
+			unplanted := sweepCommand{seedFlags: seedFlags{Suite: allSuites}}
+			if control, _ := unplanted.runSeed(uint64(r.seed)); control.Exit != sim.Passed {
 				out.worsen(control.Exit)
 				check = "FAILS WITHOUT THE BUG: " + check
 			} else {

@@ -178,7 +178,8 @@ const undecided = "a verdict is undecided"
 // violation, which hides those of other checks. The control sweep shows that the seed passes without the bug.
 func (c *bugsCommand) catch(binary string, from, most int) (seed int, why string, err error) {
 	for last := from + most - 1; from <= last; from = seed + 1 {
-		cmd := exec.Command(binary, "sweep", "--first", "--workers=1", fmt.Sprintf("--seeds=%d..%d", from, last))
+		cmd := exec.Command(binary, "sweep", "--first", "--workers=1", fmt.Sprintf("--seeds=%d..%d", from, last),
+			"--suite="+string(c.suite()))
 		printed, err := cmd.Output()
 		seed, why = firstVerdict(string(printed))
 		if err != nil && seed == 0 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type bugsCommand struct {
 	Workers int    `help:"Number of bugs tested in parallel (default: number of cores)."`
 	Write   string `type:"path" help:"Write the report to this file. With --only or --replay, update part of it."`
 	Replay  bool   `help:"Replay each bug's scenarios instead of running seeds."`
+
+	Suite sim.Suite `help:"Part of each seed to run." enum:"faults,model,progress,contracts,all" default:"all"`
 }
 
 // bug is one file of scenarios/bugs: a change of the product's text, made at
@@ -123,8 +126,13 @@ func (c *bugsCommand) Run(out *output) error {
 	if c.Write != "" && len(c.Only) > 0 && c.Replay {
 		return errors.New("--replay --write updates all scenarios and cannot be combined with --only")
 	}
+	if c.Write != "" && len(c.Only) == 0 && c.suite() != allSuites {
+		return errors.New("some bugs need each suite, so --write with --suite requires --only")
+	}
 	return inTree(func(root, temp string) error { return c.run(out, root, temp) })
 }
+
+func (c *bugsCommand) suite() sim.Suite { return cmp.Or(c.Suite, allSuites) }
 
 // inTree runs do with the source tree's root and a temporary folder to build in.
 func inTree(do func(root, temp string) error) error {
@@ -211,7 +219,7 @@ func (c *bugsCommand) control(out *output, worst []int) string {
 	seeds, failed := 0, 0
 	for start, n := range worst {
 		from := first(start)
-		sweep := sweepCommand{Workers: c.Workers}
+		sweep := sweepCommand{seedFlags: seedFlags{Suite: c.suite()}, Workers: c.Workers}
 		t := sweep.sweep(out, uint64(from), uint64(from+max(n, 1)-1))
 		seeds, failed = seeds+int(t.seeds), failed+len(t.failed)
 		for _, r := range t.failed {

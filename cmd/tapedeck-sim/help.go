@@ -25,6 +25,8 @@ var helpTexts = kong.Vars{
 		"page shows this range in detail.",
 	"journal_help": "Journal engine: seed, simulated, own or tidwall (the last two write temporary files). " +
 		"With seed, runs use simulated, and sweep repeats every tenth seed on own or tidwall.",
+	"suite_help": "Part of each seed to run: faults (clients under random faults), model (generated requests against " +
+		"the reference model), progress (workers under drawn events), contracts (scripts with exact responses) or all.",
 	"test_seeds_help": "Range of seeds to run after the package's testdata/*.faults (default: " + defaultSeeds +
 		"). A single seed runs alone, and writes its timeline even if it passes.",
 	"test_out_help": "Directory for fault files, timelines and logs (default: TAPEDECK_ARTIFACTS, or the " +

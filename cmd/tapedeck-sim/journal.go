@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"os/signal"
 	"sync"
@@ -35,18 +37,40 @@ func (c *engineFlag) name() string {
 // seedFlags choose how a seed becomes a run.
 type seedFlags struct {
 	engineFlag
-	Mixed       bool `help:"Draw a long run with many features for any seed, not only for one in 16."`
-	NoContracts bool `help:"Run only the faults and their checks, without the reference model and the contracts."`
+	Mixed bool      `help:"Draw a long run with many features for any seed, not only for one in 16."`
+	Suite sim.Suite `help:"${suite_help}" enum:"faults,model,progress,contracts,all" default:"faults"`
+	// NoContracts is the former spelling of --suite faults.
+	NoContracts bool `hidden:""`
+}
+
+const (
+	faultSuite sim.Suite = "faults"
+	allSuites  sim.Suite = "all"
+)
+
+func (c *seedFlags) suite() sim.Suite { return cmp.Or(c.Suite, faultSuite) }
+
+func (c *seedFlags) hasFaultRun() bool { return c.suite() == faultSuite || c.suite() == allSuites }
+
+// Validate is called by the parser.
+func (c *seedFlags) Validate() error {
+	if c.NoContracts && c.suite() != faultSuite {
+		return fmt.Errorf("--no-contracts means --suite faults, and cannot be combined with --suite %s", c.Suite)
+	}
+	if c.isReal() && !c.hasFaultRun() {
+		return fmt.Errorf("--suite %s runs only on the simulated journal", c.Suite)
+	}
+	return nil
 }
 
 // sweepEngines returns the engines on which a sweep runs a seed.
 func (c *seedFlags) sweepEngines(seed uint64) []seedFlags {
 	switch {
-	case c.isReal() || c.Journal == simulated:
+	case c.isReal() || c.Journal == simulated || !c.hasFaultRun():
 	case seed%engineEvery == 7:
-		return []seedFlags{*c, {engineFlag{journal.Tidwall}, c.Mixed, c.NoContracts}}
+		return []seedFlags{*c, {engineFlag: engineFlag{journal.Tidwall}, Mixed: c.Mixed}}
 	case seed%engineEvery == 17:
-		return []seedFlags{*c, {engineFlag{journal.Own}, c.Mixed, c.NoContracts}}
+		return []seedFlags{*c, {engineFlag: engineFlag{journal.Own}, Mixed: c.Mixed}}
 	}
 	return []seedFlags{*c}
 }
@@ -63,11 +87,7 @@ func (c *seedFlags) draw(seed uint64) sim.Options {
 	if c.Mixed {
 		o = sim.MixedFromSeed(seed)
 	}
-	if c.NoContracts {
-		o.Load.Contract = 0
-		o.Load.Progress = 0
-	}
-	return o
+	return o.In(c.suite())
 }
 
 // engage hands a run its journal engine.

@@ -95,7 +95,7 @@ func rank(exit int) int {
 func main() {
 	// A run lives for a fraction of a second on little memory: collect seldom.
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(1600)
+		debug.SetGCPercent(800)
 	}
 	parser := newParser(new(cli))
 	if commandline.RespondToCompletion(parser, os.Args[1:]) {

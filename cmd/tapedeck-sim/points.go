@@ -75,9 +75,6 @@ func (c *pointsCommand) Run(out *output) error {
 func (c *pointsCommand) record() (text string, points map[string]uint64, err error) {
 	if c.Scenario == "" {
 		o := sim.FromSeed(c.Seed)
-		// These have clusters of their own, which the faults do not reach.
-		o.Load.Contract = 0
-		o.Load.Progress = 0
 		plan := sim.Plan(o, sim.Run(o, nil).Strikes)
 		text = strings.Join(plan.Scenario(), "\n") + "\nverdict\n----\npassed\n"
 	} else if text, err = commandline.ReadTextFile(c.Scenario); err != nil {

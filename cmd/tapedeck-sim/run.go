@@ -75,8 +75,8 @@ func (c *runCommand) options() (sim.Options, error) {
 	if c.Tape == "" {
 		return c.draw(c.Seed), nil
 	}
-	if c.Mixed || c.NoContracts {
-		return sim.Options{}, errors.New("--mixed and --no-contracts apply to --seed, not to --tape")
+	if c.Mixed || c.suite() != faultSuite {
+		return sim.Options{}, errors.New("--mixed and --suite apply to --seed, not to --tape")
 	}
 	text, err := commandline.ReadTextFile(c.Tape)
 	if err != nil {

@@ -116,10 +116,10 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 	}
 	if c.Seed == 0 {
 		printed, _ := exec.Command(binary, "sweep", "--first", "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed),
-			fmt.Sprint("--no-contracts=", c.NoContracts), fmt.Sprintf("--seeds=1..%d", c.Most)).Output()
+			"--suite="+string(c.suite()), fmt.Sprintf("--seeds=1..%d", c.Most)).Output()
 		seed, _ := firstVerdict(string(printed))
 		if c.Seed = uint64(seed); seed == 0 {
-			return fmt.Errorf("bug %d is not caught by seeds 1..%d", b.number, c.Most)
+			return fmt.Errorf("bug %d is not caught by seeds 1..%d of --suite %s", b.number, c.Most, c.suite())
 		}
 	}
 	if c.Out == "" {
@@ -128,8 +128,7 @@ func (c *shrinkCommand) shrinkBug(out *output, root, temp string) error {
 	args := []string{"shrink", fmt.Sprintf("--seed=%d", c.Seed), "--out", c.Out, fmt.Sprintf("--tries=%d", c.Tries),
 		"--title", fmt.Sprintf("Bug %d, %s (%s), reduced; without the bug the verdict is passed.", b.number, b.name,
 			b.seen)}
-	args = append(args, "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed),
-		fmt.Sprint("--no-contracts=", c.NoContracts))
+	args = append(args, "--journal="+c.name(), fmt.Sprint("--mixed=", c.Mixed), "--suite="+string(c.suite()))
 	if c.Steps {
 		args = append(args, "--steps")
 	}

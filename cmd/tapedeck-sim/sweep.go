@@ -34,7 +34,7 @@ type sweepCommand struct {
 // tally is what a sweep adds up.
 type tally struct {
 	seeds, events, calls, acked uint64
-	virtual                     time.Duration
+	virtual, underFaults        time.Duration
 	failed                      map[uint64]sim.Result
 	probes                      map[string]int
 	features                    featureTally
@@ -67,6 +67,9 @@ func (c *sweepCommand) Run(out *output) error {
 		return err
 	}
 	began, cpu := time.Now(), cpuTime()
+	if c.Features && !c.hasFaultRun() {
+		return fmt.Errorf("--features describes the fault run, which --suite %s lacks", c.Suite)
+	}
 	if c.CPU < 0 {
 		return errors.New("--cpu must not be negative")
 	}
@@ -83,10 +86,12 @@ func (c *sweepCommand) Run(out *output) error {
 	if c.Probes || c.NoCold {
 		printProbes(out, t.probes)
 	}
-	if cold := printCold(out, t.probes); cold > 0 && c.NoCold {
-		out.worsen(sim.Undecided)
+	if c.hasFaultRun() || c.Probes || c.NoCold { // the other suites leave most probes cold
+		if cold := printCold(out, t.probes); cold > 0 && c.NoCold {
+			out.worsen(sim.Undecided)
+		}
+		fmt.Fprint(out, t.features.report(t.events, c.Features))
 	}
-	fmt.Fprint(out, t.features.report(t.events, c.Features))
 	for _, excuse := range slices.Sorted(maps.Keys(t.excuses)) {
 		fmt.Fprintf(out, "unchecked %d of %d seeds: %s\n", t.excuses[excuse], t.seeds, excuse)
 	}
@@ -95,6 +100,9 @@ func (c *sweepCommand) Run(out *output) error {
 		t.events, t.calls, t.acked, float64(t.events)/core.Seconds(), core.Seconds()/float64(max(t.seeds, 1)))
 	fmt.Fprintf(out, "time      %.0f virtual seconds in %.1f s: %.0f times wall time\n", t.virtual.Seconds(),
 		wall.Seconds(), t.virtual.Seconds()/wall.Seconds())
+	if t.underFaults > 0 {
+		t.printFaultTime(out, core.Seconds())
+	}
 	fmt.Fprintf(out, "version   %s\n", version())
 	return nil
 }
@@ -156,6 +164,7 @@ func (c *sweepCommand) runSeed(seed uint64) (r sim.Result, hashes []uint64) {
 		_, r = engine.run(seed, sim.View{})
 		hashes = append(hashes, r.Hash)
 		r.Events, r.Virtual = r.Events+before.Events, r.Virtual+before.Virtual
+		r.UnderFaults += before.UnderFaults
 		r.Operations, r.Acked = r.Operations+before.Operations, r.Acked+before.Acked
 		for name, n := range before.Probes {
 			r.Probes[name] += n
@@ -198,6 +207,7 @@ func (t *tally) add(seed uint64, r sim.Result) {
 	t.calls += uint64(r.Operations)
 	t.acked += uint64(r.Acked)
 	t.virtual += r.Virtual
+	t.underFaults += r.UnderFaults
 	t.features.add(r.Features, r.Events)
 	for _, excuse := range r.Excuses {
 		t.excuses[excuse]++
@@ -208,6 +218,11 @@ func (t *tally) add(seed uint64, r sim.Result) {
 	if r.Exit != sim.Passed {
 		t.failed[seed] = r
 	}
+}
+
+func (t *tally) printFaultTime(out *output, coreSeconds float64) {
+	fmt.Fprintf(out, "faults    %.0f simulated seconds under faults: %.1f per core-second\n", t.underFaults.Seconds(),
+		t.underFaults.Seconds()/coreSeconds)
 }
 
 // keep writes a failing seed, with what it expanded to, into the corpus.

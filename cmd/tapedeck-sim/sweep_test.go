@@ -10,7 +10,7 @@ import (
 )
 
 func TestSweepPrintsTheHashOfEachSeed(t *testing.T) {
-	c := sweepCommand{seedFlags: seedFlags{NoContracts: true}, Hashes: true, Workers: 1}
+	c := sweepCommand{Hashes: true, Workers: 1}
 	var got, want strings.Builder
 	c.sweep(&output{Writer: &got, stderr: io.Discard}, 1, 2)
 	for seed := uint64(1); seed <= 2; seed++ {
@@ -18,5 +18,40 @@ func TestSweepPrintsTheHashOfEachSeed(t *testing.T) {
 	}
 	if got.String() != want.String() {
 		t.Errorf("got:\n%swant:\n%s", &got, &want)
+	}
+}
+
+func TestAllSuitesRunWhatEachRunsAlone(t *testing.T) {
+	run := func(suite sim.Suite) sim.Result {
+		_, r := (&seedFlags{Suite: suite}).run(2, sim.View{})
+		if r.Exit != sim.Passed || r.Events == 0 {
+			t.Errorf("suite %s has %d events, and %s: %s", suite, r.Events, sim.ExitName(r.Exit), r.Why)
+		}
+		return r
+	}
+	var sum uint64
+	for _, suite := range []sim.Suite{faultSuite, "model", "progress", "contracts"} {
+		r := run(suite)
+		sum += r.Events
+		if hasFaults := r.UnderFaults > 0; hasFaults != (suite == faultSuite) {
+			t.Errorf("suite %s spends %v under faults", suite, r.UnderFaults)
+		}
+	}
+	if all := run(allSuites); all.Events != sum {
+		t.Errorf("all suites have %d events together, and %d one by one", all.Events, sum)
+	}
+}
+
+func TestFlagsThatASuiteWouldIgnoreAreRefused(t *testing.T) {
+	for flags, isValid := range map[string]bool{
+		"--no-contracts":              true,
+		"--no-contracts --suite=all":  false,
+		"--journal=own --suite=all":   true,
+		"--journal=own --suite=model": false,
+	} {
+		_, err := newParser(new(cli)).Parse(strings.Fields("sweep --seeds=1 " + flags))
+		if (err == nil) != isValid {
+			t.Errorf("%s: got error %v", flags, err)
+		}
 	}
 }

@@ -64,7 +64,7 @@ func (f *focused) reset() {
 	f.Load = LoadOptions{Operations: int(f.Safety/time.Second) * random.Pick(s, 15, 40), Producers: 1,
 		Keys: m.Load.Keys, Payload: m.Load.Payload, Session: random.Pick(s, time.Second, time.Second, 2*time.Second),
 		AckDeadline: random.Pick(s, time.Second, time.Second, 2*time.Second),
-		Restart:     m.Load.Restart, Contract: m.Load.Contract, Pace: random.Pick(s, 3, 6), Brief: 1}
+		Restart:     m.Load.Restart, Pace: random.Pick(s, 3, 6), Brief: 1}
 	if f.oneIn(12) {
 		f.Load.Brief = 0
 	}
@@ -243,7 +243,7 @@ func (f *focused) tiering() {
 	b.Disaster, b.Interrupt, b.LocalRetention = 0, 0, min(b.LocalRetention, time.Second)
 	f.smallSegments()
 	f.Timing.BackupEvery, f.Load.Readers = f.between(500, 1500), 1
-	f.Operator.WrongStore = random.Pick[random.Rate](f.s, 0, 0, 0, 0, 5000)
+	f.Operator.WrongStore = random.Pick[random.Rate](f.s, 0, 0, 0, 5000, 5000)
 	if f.oneIn(3) {
 		f.retention()
 	}

@@ -130,7 +130,7 @@ func (o *Options) LoadKnobs() []Knob {
 		numberKnob("latecomers", &l.Latecomers), numberKnob("contract", &l.Contract), numberKnob("push", &l.Push),
 		numberKnob("progress", &l.Progress), numberKnob("prefetch", &l.Prefetch), numberKnob("pauses", &l.Pauses),
 		numberKnob("kafka", &l.Kafka), numberKnob("group", &l.Group), numberKnob("schedulers", &l.Schedulers),
-		numberKnob("group_protocol", &l.GroupProtocol),
+		numberKnob("group_protocol", &l.GroupProtocol), numberKnob("model", &l.Model),
 		numberKnob("ids", &l.IDs), durationKnob("id_window", &l.IDWindow),
 		numberKnob("share", &l.Share), numberKnob("share_kind", &l.ShareKind),
 		numberKnob("compact", &l.Compact), numberKnob("redrive", &l.Redrive), numberKnob("secured", &l.Secured),

@@ -157,8 +157,9 @@ type LoadOptions struct {
 	Filter      int         // variant of the filter expression
 	Scattered   int         // one in this many batches goes to a random node instead of the leader; 0: none
 	Compressed  int         // producers per topic that compress; if not 0, another client sends malformed batches
-	Contract    int         // the contract that is checked after the run, from 1; 0: none
+	Contract    int         // selects the contracts that are checked after the run, from 1; 0: none
 	Progress    int         // 1: a drawn workload checks afterwards that work gets done
+	Model       int         // 1: generated requests are checked afterwards against the reference model
 	Prefetch    int         // 1: most consumers with handlers prefetch by time, and give back what waits too long
 	Pauses      int         // 1: subscriptions are paused for short times
 	// Pace makes workers, seekers and keepers act so many times as often, and gives each worker a mix
@@ -238,7 +239,6 @@ func finish(o Options, tape *random.Reader) Options {
 	drawGroupProtocol(tape.Stream(o.Seed, "options group protocol"), &o)
 	drawShareGroup(tape.Stream(o.Seed, "options share group"), &o)
 	o.Load.Tail = random.Pick(tape.Stream(o.Seed, "options tail"), 0, 0, 0, 1)
-	o.Load.Progress = 1
 	o.Load.Prefetch = random.Pick(tape.Stream(o.Seed, "options prefetch"), 0, 1, 1)
 	o.Load.Pauses = random.Pick(tape.Stream(o.Seed, "options pauses"), 0, 0, 0, 0, 1)
 	drawIDs(tape.Stream(o.Seed, "options message IDs"), &o)

@@ -6,9 +6,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
-// Contracts is the number of contracts in package contract.
-const Contracts = 45
-
 // drawLargeCluster grows a quarter of the five-node clusters beyond the number of metadata voters.
 func drawLargeCluster(s *random.Stream, o *Options) {
 	if o.Nodes == 5 && s.IntN(4) == 0 {
@@ -17,7 +14,6 @@ func drawLargeCluster(s *random.Stream, o *Options) {
 }
 
 func drawVariations(s *random.Stream, o *Options) {
-	o.Load.Contract = 1 + int(o.Seed%Contracts) // in turn, so that a short sweep has them all
 	o.Harm.MixedSettings = random.Pick[random.Rate](s, 0, 0, 5000)
 	o.Faults.DiskCrash = random.Pick(s, 0, 0, s.Near(time.Second/2, 8*time.Second))
 	if o.Operator.Topic > 0 {

@@ -274,3 +274,8 @@ func span(from, to int) (p positions) {
 	}
 	return p
 }
+
+func (c *cluster) lookup(q call.Lookup) *call.LookupResult {
+	q.Fresh = true
+	return c.must(&q).(*call.LookupResult)
+}

@@ -13,7 +13,10 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-const tombstoneRetention = 12 * time.Second
+const (
+	tombstoneRetention = 12 * time.Second
+	watchInterval      = 20 * time.Millisecond
+)
 
 // compactionRun is the state of the compaction contract. Its topic has one partition.
 type compactionRun struct {

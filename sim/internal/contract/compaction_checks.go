@@ -2,6 +2,7 @@ package contract
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -93,7 +94,8 @@ func (r *compactionRun) restoreInPass() {
 	r.write(3)
 	r.awaitPass()
 	if r.coin() {
-		r.failManifestUploads()
+		// The backup of the partition's index stops, but not that of its chunks.
+		r.failUploads(fmt.Sprintf("/%012d/manifest/", r.topic("t").Topic.Partitions[0]))
 		r.wait(6 * time.Second)
 	}
 	r.restoreFrom(r.Objects.Store.Clone())

@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
-	"github.com/tapedeck/tapedeck/sim/simstore"
 )
 
 // awaitPass returns at some point of a compaction, if one starts soon.
@@ -136,20 +134,6 @@ func (r *compactionRun) readUnderWrongClocks() {
 	r.slowReader()
 	step(-by)
 	r.wait(3 * time.Second) // the nodes report their clocks
-}
-
-// failManifestUploads stops the backup of the partition's index, but not that of its chunks.
-func (r *compactionRun) failManifestUploads() {
-	store, key := r.Objects.Store, ""
-	manifests := fmt.Sprintf("/%012d/manifest/", r.topic("t").Topic.Partitions[0])
-	request, inject := store.Request, store.Inject
-	store.Request = func(op, k string) {
-		key = k
-		request(op, k)
-	}
-	store.Inject = func(f simstore.Fault) bool {
-		return f == simstore.Failure && strings.Contains(key, manifests) || inject(f)
-	}
 }
 
 // loseChunkObject removes an object whose chunks are on disk. The next leader must upload it again.

@@ -1,15 +1,13 @@
-// Package contract checks documented behavior that a concurrent history cannot decide, because
-// it needs exact expected responses or a fault that may lose data.
+// Package contract has the suites that start clusters of their own: the reference model (model*.go and
+// generated.go), the progress run (progress*.go), and the contracts.
 //
-// A contract runs on a small cluster of its own, with one client that makes one request at a
-// time. The cluster inherits the settings of the seed's fault run. The seed also selects the inputs,
-// each request's node and the restarts between the steps. The world's invariants are checked throughout.
+// A contract checks documented behavior that a concurrent history cannot decide, because it needs exact expected
+// responses or a fault that may lose data. Its one client makes one request at a time. Write a new one only for
+// behavior that neither the fault run, the model nor a scenario file can express.
 //
-// Consecutive seeds take the contracts in turn. Their events appear in the text trace, but not in
-// the viewer.
-//
-// One contract has no fixed steps: it checks generated requests against package refmodel. Write
-// a new contract only for behavior that the model cannot express.
+// Each cluster inherits the settings of the seed's fault run. The seed also selects the inputs, each request's node
+// and the restarts between the steps. The world's invariants are checked throughout. The events appear in the text
+// trace, but not in the viewer.
 package contract
 
 import (
@@ -34,146 +32,88 @@ type contract struct {
 }
 
 var (
-	modelCheck      = contract{"responses match the model", modelRun}
-	generatedCheck  = contract{"generated requests survive faults", generatedUnderFaults}
-	compactionCheck = contract{"compaction keeps the latest message of each key", compaction}
-	reclaimCheck    = contract{"compaction frees a full disk", (*cluster).compactedDisks}
-	recoveryCheck   = contract{"a recovery loses only what it reports", lostQuorum}
-	incidentCheck   = contract{"failing handlers are contained and diagnosed", failingHandlers}
-	livenessCheck   = contract{"only failed nodes lose their groups", nodeLiveness}
-	partialCheck    = contract{"a bad link stops nobody", partialFaults}
-	shareCheck      = contract{"share consumers get every record in time", shareGroups}
-	letterCheck     = contract{"every lost dead letter is counted", lostLetters}
-	progressCheck   = contract{"work gets done", drawnProgress}
-	lossCheck       = contract{"deleted messages are counted and reported", losses}
-	namesCheck      = contract{"forgotten producers are fenced and deduplicated", producerNames}
-	expiryCheck     = contract{"only the unused state of groups expires", groupExpiry}
+	modelCheck     = contract{"responses match the model", modelRun}
+	generatedCheck = contract{"generated requests survive faults", generatedUnderFaults}
+	progressCheck  = contract{"work gets done", drawnProgress}
 )
 
-// compactionEvery is the share of the contract numbers that also run compactionCheck.
-const compactionEvery = 5
+// generatedEvery is the number of seeds of which one adds generatedCheck to the model's suite.
+const generatedEvery = 3
 
-// reclaimEvery is the share of the contract numbers that also run reclaimCheck.
-const reclaimEvery = 11
-
-// recoveryEvery is the share of the contract numbers that also run recoveryCheck.
-const recoveryEvery = 7
-
-// incidentEvery is the share of the contract numbers that also run incidentCheck.
-const incidentEvery = 3
-
-// lossEvery is the share of the contract numbers that also run lossCheck.
-const lossEvery = 4
-
-// livenessEvery is the share of the contract numbers that also run livenessCheck.
-const livenessEvery = 4
-
-// partialEvery is the share of the contract numbers that also run partialCheck.
-const partialEvery = 6
-
-// letterEvery is the share of the contract numbers that also run letterCheck.
-const letterEvery = 4
-
-// namesEvery is the share of the contract numbers that also run namesCheck.
-const namesEvery = 4
-
-// expiryEvery is the share of the contract numbers that also run expiryCheck.
-const expiryEvery = 8
-
-// contracts are numbered from 1 in scenario files, so new ones go at the end, and generatedCheck takes
-// the place of any that the model or the fault run covers.
-var contracts = [config.Contracts]contract{
-	{"invalid requests change nothing", invalidRequests},
-	generatedCheck,
-	generatedCheck,
-	{"producers are remembered until they expire", producerMemory},
-	generatedCheck,
-	{"cursor snapshots are exact", cursorSnapshots},
-	{"blocked dead letters wait", blockedDeadLetters},
-	{"undecodable batches stay apart", undecodableBatches},
-	{"overload is throttled", overload},
-	{"slow consumers are isolated", slowConsumers},
-	{"corruption is repaired or reported", corruption},
-	{"store problems are reported", storeProblems},
-	{"cluster status is accurate", clusterStatus},
-	{"malformed packets have no effect", malformedPackets},
-	{"the producer reports every outcome", producerOutcomes},
-	{"the consumer withholds recalled messages", consumerRecalls},
-	generatedCheck,
-	{"placement is even", placement},
-	{"a misconfigured node does no harm", misconfiguredNode},
-	{"a deleted subscription leaves nothing", deletionRaces},
-	{"large inputs are served", largeInputs},
-	{"tolerated losses lose nothing", permanentLosses},
-	{"full disks refuse only publishes", fullDisks},
-	{"an idle cluster is quiet", idleCluster},
-	{"rebalancing is minimal", rebalancing},
-	{"principals stay within their rules", accessControl},
-	{"a subscription keeps its backlog", retainedBacklog},
-	{"labels match their model", labels},
-	{"the policy has exactly the valid changes", policyChanges},
-	{"operators control rebalancing", rebalanceControl},
-	{"descriptions match the state", descriptions},
-	generatedCheck,
-	{"racing requests get a response", stalledRaces},
-	{"full queues lose nothing", fixedLimits},
-	{"invalid peer messages are rejected", invalidPeerMessages},
-	{"traffic is bounded", traffic},
-	{"many messages are served", (*cluster).manyMessages},
-	{"many partitions are served", (*cluster).manyPartitions},
-	generatedCheck,
-	{"disk errors lose nothing", diskErrors},
-	{"slow links only slow down", slowLinks},
-	{"clock steps age nothing", clockSteps},
-	{"scheduled messages appear once, when due", scheduledMessages},
-	generatedCheck,
-	{"shared dispatch is fair", fairDispatch},
+// scheduled is a contract that runs for the numbers that leave the remainder turn when divided by every.
+// Scenario files have such numbers, so a row keeps its schedule. Those that draw more run more often.
+type scheduled struct {
+	contract
+	every, turn int
 }
 
-// Run runs the reference model, the contract that the parent's options select and the one half the
-// list further on, unless they select none, and then the progress run. It adds their traces, events and violation to
-// the parent's.
-func Run(parent *world.World) {
-	if number := parent.Opts.Load.Contract; number != 0 {
-		runOne(parent, modelCheck)
-		runOne(parent, contracts[(number-1)%len(contracts)])
-		runOne(parent, contracts[(number-1+len(contracts)/2)%len(contracts)])
-		if number%compactionEvery == 0 {
-			runOne(parent, compactionCheck)
-		}
-		if number%reclaimEvery == 0 {
-			runOne(parent, reclaimCheck)
-		}
-		if number%recoveryEvery == 0 {
-			runOne(parent, recoveryCheck)
-		}
-		if number%incidentEvery == 0 {
-			runOne(parent, incidentCheck)
-		}
-		if number%livenessEvery == 0 {
-			runOne(parent, livenessCheck)
-		}
-		if parent.Opts.Load.Share > 0 {
-			runOne(parent, shareCheck)
-		}
-		if number%lossEvery == 0 {
-			runOne(parent, lossCheck)
-		}
+var contracts = []scheduled{
+	{contract{"only failed nodes lose their groups", nodeLiveness}, 4, 0},
+	{contract{"every lost dead letter is counted", lostLetters}, 4, 1},
+	{contract{"forgotten producers are fenced and deduplicated", producerNames}, 4, 2},
+	{contract{"deleted messages are counted and reported", losses}, 4, 3},
+	{contract{"compaction keeps the latest message of each key", compaction}, 5, 0},
+	{contract{"a recovery loses only what it reports", lostQuorum}, 6, 0},
+	{contract{"share consumers get every record in time", shareGroups}, 6, 1},
+	{contract{"a bad link stops nobody", partialFaults}, 6, 2},
+	{contract{"only the unused state of groups expires", groupExpiry}, 8, 3},
+	{contract{"shared dispatch is fair", fairDispatch}, 12, 0},
+	{contract{"blocked dead letters wait", blockedDeadLetters}, 12, 1},
+	{contract{"the producer reports every outcome", producerOutcomes}, 12, 1},
+	{contract{"overload is throttled", overload}, 12, 2},
+	{contract{"slow consumers are isolated", slowConsumers}, 12, 2},
+	{contract{"a subscription keeps its backlog", retainedBacklog}, 12, 3},
+	{contract{"tolerated losses lose nothing", permanentLosses}, 12, 3},
+	{contract{"restored offsets are in the log", (*cluster).restoreGroupOffset}, 12, 4},
+	{contract{"operators control rebalancing", rebalanceControl}, 12, 4},
+	{contract{"disk errors lose nothing", diskErrors}, 12, 4},
+	{contract{"malformed packets have no effect", malformedPackets}, 12, 5},
+	{contract{"invalid peer messages are rejected", invalidPeerMessages}, 12, 5},
+	{contract{"many messages are served", (*cluster).manyMessages}, 12, 5},
+	{contract{"traffic is bounded", traffic}, 12, 6},
+	{contract{"an idle cluster is quiet", idleCluster}, 12, 6},
+	{contract{"undecodable batches stay apart", undecodableBatches}, 12, 7},
+	{contract{"corruption is repaired or reported", corruption}, 12, 8},
+	{contract{"a deposed leader refuses no good batch", deposedLeader}, 12, 0},
+	{contract{"clock steps age nothing", clockSteps}, 12, 7},
+	{contract{"large inputs are served", largeInputs}, 12, 8},
+	{contract{"slow links only slow down", slowLinks}, 12, 9},
+	{contract{"many partitions are served", (*cluster).manyPartitions}, 12, 9},
+	{contract{"full queues lose nothing", fixedLimits}, 12, 10},
+	{contract{"compaction frees a full disk", (*cluster).compactedDisks}, 12, 10},
+	{contract{"racing requests get a response", stalledRaces}, 12, 11},
+	{contract{"full disks refuse only publishes", fullDisks}, 12, 11},
+}
+
+// Run runs the suites that the options select, except the fault run. It adds their traces, events, probes and
+// violation to a world, whose state has no effect on them.
+func Run(o config.Options, sum *world.World) {
+	parent := world.New(o, world.View{Line: sum.Trace.Line})
+	parent.Probes, parent.UsedExcuses = sum.Probes, sum.UsedExcuses
+	runSelected(parent)
+	if parent.Loop.Ran > 0 {
+		sum.Trace.Note(sum.Loop.Now, 0, world.KindPhase, parent.Trace.Hash())
 	}
-	if parent.Opts.Load.Progress > 0 {
+	sum.Loop.Now += parent.Loop.Now
+	sum.Loop.Ran += parent.Loop.Ran
+	sum.Broken, sum.UsedExcuses = parent.Broken, parent.UsedExcuses
+}
+
+func runSelected(parent *world.World) {
+	load := &parent.Opts.Load
+	if load.Model > 0 {
+		runOne(parent, modelCheck)
+	}
+	if load.Model > 0 && parent.Opts.Seed%generatedEvery == 0 {
+		runOne(parent, generatedCheck)
+	}
+	if load.Progress > 0 {
 		runOne(parent, progressCheck)
 	}
-	if parent.Opts.Load.Contract%letterEvery == 1 {
-		runOne(parent, letterCheck)
-	}
-	if parent.Opts.Load.Contract%partialEvery == 2 {
-		runOne(parent, partialCheck)
-	}
-	if parent.Opts.Load.Contract%namesEvery == 2 {
-		runOne(parent, namesCheck)
-	}
-	if parent.Opts.Load.Contract%expiryEvery == 3 {
-		runOne(parent, expiryCheck)
+	for _, c := range contracts {
+		if load.Contract != 0 && load.Contract%c.every == c.turn {
+			runOne(parent, c.contract)
+		}
 	}
 }
 
@@ -184,12 +124,13 @@ func runOne(parent *world.World, selected contract) {
 	c := &cluster{parent: parent, name: selected.name, rand: parent.Stream("contract")}
 	c.options = inherit(&parent.Opts)
 	c.options.Timing.CheckpointAfter = random.Pick(c.rand, time.Second, time.Minute)
-	parent.Trace.Say(parent.Loop.Now, "all", world.KindPhase, "new cluster for the contract %q", c.name)
+	parent.Trace.Say(0, "all", world.KindPhase, "new cluster for the contract %q", c.name)
 	defer func() {
 		if p := recover(); p != nil && p != (violated{}) {
 			panic(p)
 		}
 		c.finish()
+		parent.Loop.Now += c.Loop.Now
 	}()
 	selected.run(c)
 	c.checkIdle()
@@ -237,7 +178,7 @@ type cluster struct {
 
 // create replaces the world with a new one whose nodes have not started.
 func (c *cluster) create() {
-	now := c.parent.Loop.Now
+	var now time.Duration
 	if c.World != nil {
 		c.finish()
 		now = c.Loop.Now
@@ -259,7 +200,7 @@ func (c *cluster) start(partitions uint32, configure ...func(*node.Config)) {
 
 func (c *cluster) finish() {
 	c.CloseEngines()
-	c.parent.Trace.Note(c.parent.Loop.Now, 0, world.KindPhase, c.Trace.Hash())
+	c.parent.Trace.Note(c.Loop.Now, 0, world.KindPhase, c.Trace.Hash())
 	c.parent.Loop.Ran += c.Loop.Ran
 	c.parent.Broken = cmp.Or(c.parent.Broken, c.Broken)
 }

@@ -2,7 +2,6 @@ package contract
 
 import (
 	"flag"
-	"slices"
 	"testing"
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -21,15 +20,11 @@ func run(c contract, seed uint64) *world.World {
 }
 
 func TestContracts(t *testing.T) {
-	all := append(contracts[:], modelCheck, compactionCheck, reclaimCheck, recoveryCheck, livenessCheck, progressCheck,
-		lossCheck, letterCheck, partialCheck, namesCheck, expiryCheck)
-	for _, c := range incidents {
-		all = append(all, contract{"incident " + c.name, c.run})
+	all := []contract{modelCheck, generatedCheck, progressCheck}
+	for _, c := range contracts {
+		all = append(all, c.contract)
 	}
-	for i, c := range all {
-		if slices.ContainsFunc(all[:i], func(earlier contract) bool { return earlier.name == c.name }) {
-			continue
-		}
+	for _, c := range all {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := range *seeds {
 				w := run(c, seed)
@@ -42,5 +37,14 @@ func TestContracts(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// make sweep relies on this.
+func TestTwelveSeedsRunEveryContract(t *testing.T) {
+	for _, c := range contracts {
+		if c.every > 12 || c.turn >= c.every || config.ContractPeriod%c.every != 0 {
+			t.Errorf("%q has turn %d of %d", c.name, c.turn, c.every)
+		}
 	}
 }

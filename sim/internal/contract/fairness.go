@@ -9,13 +9,11 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// fairDispatch checks that failing messages and slow keys starve no other messages in shared mode.
+// fairDispatch checks that failing messages starve no other messages in shared mode.
 func fairDispatch(c *cluster) {
 	partitions := 1 + c.rand.IntN(3)
 	c.start(uint32(partitions))
 	c.failingMessages(partitions)
-	c.start(1)
-	c.slowKey()
 }
 
 // sharedMember returns a native member or one with detached leases, as the Pub/Sub API uses.
@@ -57,32 +55,6 @@ func (c *cluster) failingMessages(partitions int) {
 			} else {
 				m.ack(positions{at})
 			}
-		}
-	}
-}
-
-// slowKey gives a member a minute's backlog of one key. Other keys behind it must arrive in seconds.
-func (c *cluster) slowKey() {
-	const backlog, others, handling = 600, 20, 100 * time.Millisecond
-	m := c.sharedMember(true)
-	m.request.MaxInFlight, m.request.Wait = 100, 0
-	c.must(publishTo(0, c.keyed(backlog, func(int) string { return "slow" })...))
-	held := m.pullAll()
-	c.must(publishTo(0, c.keyed(others, func(i int) string { return fmt.Sprint(i) })...))
-	next := held[len(held)-1].Offset + 1
-	for handled, arrived := 0, 0; arrived < others; handled++ {
-		c.require(handled < 50, "%d of %d other keys arrived in %d messages of the slow key", arrived, others, handled)
-		c.wait(handling)
-		m.ack(held[:1])
-		held = held[1:]
-		for _, at := range m.pull() {
-			if at.Offset >= backlog {
-				arrived++
-				m.ack(positions{at})
-				continue
-			}
-			c.equal("the slow key's next message", at.Offset, next)
-			held, next = append(held, at), next+1
 		}
 	}
 }

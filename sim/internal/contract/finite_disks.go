@@ -13,12 +13,6 @@ import (
 	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
-// checkReports waits until the status and the alerts agree with the truth.
-func (c *cluster) checkReports() {
-	observer := c.anyNode()
-	c.resolves(func() string { return world.CompareReports(c.World, observer) })
-}
-
 // finiteDisks lets a publisher fill disks of different sizes. Publishes must succeed for as long as
 // a quorum has space, and be refused after that. Then the operator makes room in one of the
 // documented ways, and every replica must catch up.
@@ -154,7 +148,7 @@ func (c *cluster) fill(bytes int, afterEach func()) (refused bool) {
 			return true
 		default: // also while the leadership moves off a low disk
 			c.require(err.Code == model.ResourceExhausted, "publishing on a disk that fills: %v", err)
-			c.require(c.Loop.Now < c.parent.Loop.Now+10*patience, "publishing does not resume: %v", err)
+			c.require(c.Loop.Now < 10*patience, "publishing does not resume: %v", err)
 		}
 	}
 	return false

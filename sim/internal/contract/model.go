@@ -67,6 +67,7 @@ func record(c *cluster) *recorder {
 	}
 	faults := random.Pick[random.Rate](c.rand, 0, 150, 400)
 	pace := random.Pick(c.rand, time.Second/10, time.Second/2, 2*time.Second)
+	healStore := func() {}
 	for i := 0; i < steps && r.uncertain == nil; i++ {
 		if requests := r.generator.Next(r.wall()); len(requests) == 1 && extendsCatalog(requests[0]) && c.coin() {
 			r.sendPastStaleNode(requests[0])
@@ -76,12 +77,16 @@ func record(c *cluster) *recorder {
 		if r.awaitRelease(); c.rand.IntN(4) == 0 {
 			r.run(c.rand.Between(0, pace), nil)
 		}
+		if i == restoreAt/2 && restoreAt > 0 && c.Stream("backup lags").IntN(2) == 0 {
+			healStore = c.failUploads("/data/") // the backup gets cursors beyond its messages
+		}
 		if i == restoreAt {
 			r.replaceCluster()
 		} else if c.rand.Hit(faults) {
 			r.disturb()
 		}
 	}
+	healStore()
 	r.send(admin(&call.CreateTopic{Name: refmodel.DeadLetterTopic}))
 	r.run(2*time.Second, nil)
 	r.send(&call.Fetch{Topic: refmodel.DeadLetterTopic})

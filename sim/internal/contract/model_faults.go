@@ -171,18 +171,11 @@ func (r *recorder) replaceCluster() {
 	r.run(3*r.options.Timing.BackupEvery, nil)
 	event := refmodel.Restore{At: r.Loop.Now, Ends: map[string][]model.Offset{},
 		Subscriptions: map[string]refmodel.Assignment{}}
-	backup := r.Objects.Store.Clone()
-	r.create()
-	r.Objects.Attach(backup)
-	r.Objects.Restored = true
-	r.startNodes()
-	err := r.restore(0)
-	r.require(err == nil, "restore: %v", err)
+	r.restoreFrom(r.Objects.Store.Clone())
 	for _, p := range r.must(&call.Restore{}).(*call.RestoreStatus).Partitions {
 		r.require(p.Warning == "", "restore of %s/%d: %s", p.Topic, p.Partition, p.Warning)
 		event.Ends[p.Topic] = append(event.Ends[p.Topic], p.End)
 	}
-	r.settle()
 	r.watchCluster()
 	leader := r.LeaderOf(r.coordinator).Host.Shard()
 	v := leader.Replica(r.coordinator).View()

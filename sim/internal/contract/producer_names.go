@@ -20,6 +20,8 @@ type namesRun struct {
 	libraries []*session.Producer
 	batches   int          // in partition 0
 	next      model.Offset // of partition 1
+
+	reservesEpochs bool
 }
 
 // numberedProducer counts its batches itself.
@@ -33,6 +35,7 @@ func producerNames(c *cluster) {
 	r := &namesRun{cluster: c, limit: 12 + c.rand.IntN(12)}
 	c.options.Limits.MaxProducerNames, c.options.Limits.MaxProducers = r.limit, 6
 	c.start(2)
+	r.reservesEpochs = c.Stream("reserved epochs").IntN(3) == 0
 	random.Pick(c.rand, r.randomNamesGoFirst, r.unusedNamesGoNext)()
 	random.Pick(c.rand, r.idleProducerKeepsItsLastBatches, r.fenceOutlastsItsProducer)()
 }
@@ -96,8 +99,25 @@ func (r *namesRun) outcomeOf(p *session.Producer) session.Outcome {
 	if err := p.AddTo(r.now(), 1, batch.Message{}, 0); err != nil {
 		return session.Outcome{Err: err}
 	}
-	r.drive(p, "an outcome", p.Idle)
+	var s clientSession = p
+	if !r.reservesEpochs {
+		s = withoutReservedEpochs{p}
+	}
+	r.drive(s, "an outcome", p.Idle)
 	return p.Outcomes()[0]
+}
+
+// withoutReservedEpochs opens its name again after every timeout, as a producer does that has used up its epochs.
+type withoutReservedEpochs struct{ *session.Producer }
+
+func (p withoutReservedEpochs) Poll(now model.Mono) []session.Send {
+	sends := p.Producer.Poll(now)
+	for _, send := range sends {
+		if q, isOpening := send.Call.(*call.OpenProducerCall); isOpening {
+			q.ReserveEpochs = false
+		}
+	}
+	return sends
 }
 
 func (r *namesRun) publishes(p *session.Producer) {

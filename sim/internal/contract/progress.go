@@ -32,6 +32,11 @@ const (
 
 	// failoverAfterEvery is the share of a run's events that a failover follows at once.
 	failoverAfterEvery = 8
+	// failoverTime bounds the effects of a failover: an election, and a lease or a session that ends after it.
+	failoverTime = 12 * time.Second
+	// slack is the time for a diagnosis to be read, and for the last failure to arrive.
+	slack   = 5 * time.Second
+	forever = time.Hour
 )
 
 type progressRun struct {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
@@ -16,6 +17,7 @@ import (
 const (
 	troubleIsAlarm   = "stopped or lost work is an alarm"
 	healthyIsNoAlarm = "a healthy subscription has no alarm"
+	causeIsTrue      = "a diagnosis names the true cause"
 	blameIsTrue      = "a blamed message is the cause"
 )
 
@@ -35,8 +37,8 @@ const (
 
 // progressVerdict is what a diagnosis says.
 type progressVerdict struct {
-	Alarm  bool
-	IsHung bool
+	Alarm bool
+	Cause diagnosis.Cause
 	// Blamed is the message that it calls the cause, or nil.
 	Blamed       *progressMessage
 	SuggestsSkip bool
@@ -48,6 +50,8 @@ type progressHistory struct {
 	succeeded, failed, deadLettered []time.Duration
 	advancedAt                      time.Duration // the last success, dead letter or skip
 	publishedAt                     time.Duration // the last message
+	attendedAt                      time.Duration // the last check that found a member or a call
+	unattendedAt                    time.Duration // the last one that found no member
 	wasBehindAt                     time.Duration // the last check that found an old message
 	longCallEndedAt                 time.Duration // the last call that took about stuck_after or longer
 }
@@ -96,21 +100,48 @@ func (m *progressMonitor) mayHaveLostLock(c *progressCall) bool {
 
 // judge checks a diagnosis that was just read.
 func (m *progressMonitor) judge(v progressVerdict) {
-	if trouble := cmp.Or(m.stoppedWork(), m.lostWork()); trouble != "" && !v.Alarm {
+	if trouble := cmp.Or(m.hungCall(), m.stoppedWork(), m.lostWork()); trouble != "" && !v.Alarm {
 		m.cfg.Violate(troubleIsAlarm, "%s, but the diagnosis is no alarm: %s", trouble, v.Text)
 	}
 	if v.Alarm && m.isHealthy() {
 		m.cfg.Violate(healthyIsNoAlarm, "no call fails or hangs, and no backlog grows, but the alarm says: %s", v.Text)
 	}
+	if truth := m.contradiction(v); truth != "" {
+		m.cfg.Violate(causeIsTrue, "%s, but the diagnosis is %v: %s", truth, v.Cause, v.Text)
+	}
 	switch {
 	case v.Blamed == nil && v.SuggestsSkip:
 		m.cfg.Violate(blameIsTrue, "a skip is suggested without a known cause: %s", v.Text)
 	case v.Blamed == nil:
-	case v.IsHung && !m.hasHung(v.Blamed):
+	case v.Cause == diagnosis.Hung && !m.hasHung(v.Blamed):
 		m.cfg.Violate(blameIsTrue, "no call of %v has taken long: %s", v.Blamed, v.Text)
-	case !v.IsHung && !v.Blamed.IsBad:
+	case v.Cause != diagnosis.Hung && !v.Blamed.IsBad:
 		m.cfg.Violate(blameIsTrue, "%v is a good message: %s", v.Blamed, v.Text)
 	}
+}
+
+// contradiction describes a state that demands or rules out a cause, unless the diagnosis agrees with it.
+func (m *progressMonitor) contradiction(v progressVerdict) string {
+	now, h := m.cfg.Now(), &m.history
+	isAlarm := func(cause diagnosis.Cause) bool { return v.Alarm && v.Cause == cause }
+	abandonedFor := min(now-h.attendedAt, m.oldestAge(), m.measuredFor())
+	isBreakerOpen := m.inOutage() && m.outage.openSince != 0 && !m.isRecent(m.outage.openSince)
+	switch {
+	case m.isPaused() && now < m.pause.to-tick && v.Cause != diagnosis.Paused && !v.Alarm:
+		return "delivery is paused"
+	case v.Cause == diagnosis.Paused && m.measuredFor() > alarmSlack:
+		return "delivery is not paused"
+	case isBreakerOpen && m.measuredFor() > alarmSlack && !v.Alarm:
+		return "an outage has opened the breaker"
+	case len(h.failed) > 0: // then several causes can be true
+	case abandonedFor > m.stuckAfter()+alarmSlack && !isAlarm(diagnosis.NoConsumer):
+		return "all workers have left"
+	case m.hungCall() != "" && !isAlarm(diagnosis.Hung):
+		return m.hungCall()
+	case isAlarm(diagnosis.Failing) && !m.hasOtherTrouble:
+		return "no call has failed"
+	}
+	return ""
 }
 
 func (m *progressMonitor) isRecent(t time.Duration) bool { return t != 0 && m.cfg.Now()-t < alarmSlack }
@@ -152,8 +183,8 @@ func (m *progressMonitor) longestWait() (wait time.Duration) {
 	return wait
 }
 
-// stoppedWork describes work that has stopped for longer than the stated time, if there is any.
-func (m *progressMonitor) stoppedWork() string {
+// hungCall describes a call that has been running for longer than the stated time, if there is any.
+func (m *progressMonitor) hungCall() string {
 	now := m.cfg.Now()
 	for _, c := range m.calls {
 		ranFor := min(now-c.began, m.measuredFor())
@@ -164,7 +195,12 @@ func (m *progressMonitor) stoppedWork() string {
 			return fmt.Sprintf("the call of %v has been running for %v", c.messages[0], rounded(now-c.began))
 		}
 	}
-	stoppedFor := min(m.longestWait(), now-m.history.advancedAt, m.measuredFor())
+	return ""
+}
+
+// stoppedWork describes messages that have waited for longer than the stated time, if there are any.
+func (m *progressMonitor) stoppedWork() string {
+	stoppedFor := min(m.longestWait(), m.cfg.Now()-m.history.advancedAt, m.measuredFor())
 	if stoppedFor > 2*m.stuckAfter()+alarmSlack {
 		return fmt.Sprintf("messages have waited for %v while none was finished", rounded(stoppedFor))
 	}
@@ -194,7 +230,7 @@ func (m *progressMonitor) lostWork() string {
 // isHealthy allows for long jobs, a backlog that drains, members that come and go, pauses, and a few dead letters.
 func (m *progressMonitor) isHealthy() bool {
 	h, now := &m.history, m.cfg.Now()
-	if m.healthyFrom != 0 && now < m.healthyFrom+rateWindow {
+	if since := max(m.healthyFrom, h.unattendedAt); since != 0 && now < since+rateWindow {
 		return false
 	}
 	isLong := func(c *progressCall) bool { return now-c.began >= m.stuckAfter()-alarmSlack || m.mayHaveLostLock(c) }

@@ -22,7 +22,7 @@ func (r *progressRun) judgeDiagnosis() {
 	}
 	r.judgedAt = r.Loop.Now
 	d := diagnosis.Of(r.subscription())
-	verdict := progressVerdict{Alarm: d.Alarm, IsHung: d.Cause == diagnosis.Hung, Text: d.Summary + " " + d.Advice,
+	verdict := progressVerdict{Alarm: d.Alarm, Cause: d.Cause, Text: d.Summary + " " + d.Advice,
 		SuggestsSkip: strings.Contains(d.Advice, "subscription skip")}
 	if d.MessageIsCause {
 		verdict.Blamed = r.monitor.Message(d.Message.Partition, d.Message.Offset)

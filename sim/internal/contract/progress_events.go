@@ -23,8 +23,10 @@ var (
 	scaleDownEvent      = progressEvent{"all workers but one leave", 10, (*progressRun).scaleDown}
 	quietScaleDownEvent = progressEvent{"the traffic ends, and all workers but one leave", 0,
 		(*progressRun).scaleDownWithoutTraffic}
-	burstEvent  = progressEvent{"bad messages arrive", 25, (*progressRun).publishBursts}
-	outageEvent = progressEvent{"an outage begins", 20, (*progressRun).beginOutage}
+	burstEvent          = progressEvent{"bad messages arrive", 25, (*progressRun).publishBursts}
+	absenceEvent        = progressEvent{"all workers are away for a while", 0, (*progressRun).withoutWorkers}
+	pausedFailoverEvent = progressEvent{"the coordinator fails over during a pause", 0, (*progressRun).failOverInPause}
+	outageEvent         = progressEvent{"an outage begins", 20, (*progressRun).beginOutage}
 )
 
 var progressEvents = []progressEvent{
@@ -76,6 +78,17 @@ func (r *progressRun) scaleDownWithoutTraffic() {
 	r.observe(tick)
 	r.scaleDown()
 	r.publishMixed(1)
+}
+
+// withoutWorkers lasts until the messages that nobody takes must be an alarm.
+func (r *progressRun) withoutWorkers() {
+	for _, w := range r.workers {
+		w.leave()
+	}
+	r.workers = nil
+	r.publishMixed(1)
+	r.observe(r.monitor.stuckAfter() + 3*alarmSlack)
+	r.addWorker()
 }
 
 func (r *progressRun) crashWorker() { r.takeWorker().crash() }
@@ -147,6 +160,13 @@ func (r *progressRun) pause() {
 	}
 	r.must(q)
 	r.monitor.Pause(end)
+}
+
+// failOverInPause leaves work that the next leader must deliver after the pause.
+func (r *progressRun) failOverInPause() {
+	r.pause()
+	r.publishMixed(10)
+	r.failOver()
 }
 
 // pauseSlowWorkers pauses while the workers hold what they prefetched at their earlier speed.

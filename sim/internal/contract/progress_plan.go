@@ -83,6 +83,12 @@ func drawProgressPlan(s *random.Stream, seed uint64) progressPlan {
 		p.favorBusyKeys(s)
 	case 3:
 		p.hasHotKey = p.settings.KeyOrdered && p.job >= time.Second
+		if seed%20 == 3 {
+			p.settings.StuckAfter = progressStuckAfter
+			p.opening = &absenceEvent
+		} else if seed%10 == 8 {
+			p.opening = &pausedFailoverEvent
+		}
 	case 4:
 		random.Pick(s, p.favorBrokenWorker, p.favorBrokenOwner, p.favorStalledWorker, p.favorStalledWorker,
 			p.favorRecoveringWorker)(s)

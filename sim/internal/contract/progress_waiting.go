@@ -20,6 +20,12 @@ func (m *progressMonitor) Check() {
 	if m.oldestAge() >= behindAfter-alarmSlack {
 		m.history.wasBehindAt = now
 	}
+	if len(m.members) == 0 {
+		m.history.unattendedAt = now
+	}
+	if len(m.members)+len(m.calls) > 0 {
+		m.history.attendedAt = now
+	}
 	for _, w := range m.members {
 		w.account()
 	}

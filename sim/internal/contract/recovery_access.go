@@ -85,3 +85,15 @@ func (d *disaster) checkWarning(change string, at model.Wall) {
 	d.require(slices.ContainsFunc(d.plan.Planned, warns), "%s was undone, and the plan was %+v", change, d.plan.Planned)
 	d.require(slices.ContainsFunc(d.losses, warns), "%s was undone, and the report is %+v", change, d.losses)
 }
+
+func changePolicy(c auth.Change) call.Request { return &call.ChangePolicy{Change: c} }
+
+func (c *cluster) grant(principal string, p auth.Permission, resource string) {
+	c.admin(changePolicy(auth.Change{Op: auth.GrantPermission,
+		Rule: auth.Rule{Principal: principal, Permission: p, Resource: resource}}))
+}
+
+func as(principal string, q call.Client) call.Client {
+	return &call.Authenticated{Caller: auth.Caller{Principal: principal, Token: auth.HashOf(principal)}, Call: q,
+		MaxLag: 5 * time.Second}
+}

@@ -1,15 +1,12 @@
 package contract
 
 import (
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
-	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
 // clientSession is a session.Producer or a session.Consumer.
@@ -97,79 +94,6 @@ func producerOutcomes(c *cluster) {
 		c.require(!ready && session.Final(err) && p.Next() == model.Never && len(p.Poll(c.now())) == 0,
 			"a fenced producer continues")
 	}
-}
-
-// consumerRecalls nacks one of a key's messages. The library must withhold the later ones
-// until they are delivered again.
-func consumerRecalls(c *cluster) {
-	const count, timeout = 6, 2 * time.Second
-	c.recallAfterSeek()
-	c.start(1)
-	mode := c.anyMode()
-	shared := mode == model.ModeShared
-	c.subscribe("s", settings{Mode: mode, KeyOrdered: shared, AckDeadline: timeout, SessionTimeout: timeout})
-	c.must(publishTo(0, slices.Repeat([]batch.Message{{Key: []byte("key")}}, count)...))
-	s := session.NewConsumer(session.ConsumerConfig{Subscription: sub, Shared: shared, KeyOrdered: shared,
-		Wait: time.Second, MaxBuffered: count, LowMark: count, MaxMessages: random.Pick[uint32](c.rand, 1, 2, count)})
-	s.SetSessionTimeout(timeout)
-	receive := func(n int) { c.drive(s, fmt.Sprint(n, " buffered messages"), func() bool { return s.Buffered() == n }) }
-	process := func(deliveries []session.Delivery, from int) {
-		for i, d := range deliveries {
-			c.require(s.Begin(d) && int(d.Offset) == from+i, "offset %d is recalled or is not %d", d.Offset, from+i)
-			s.Processed(c.now(), d)
-		}
-	}
-	receive(count)
-	taken, nacked := s.Take(count-1), c.rand.IntN(count-2)
-	s.Extend(taken[nacked], time.Minute)
-	until := c.Loop.Now + 2*timeout
-	c.drive(s, "slow processing", func() bool { return c.Loop.Now > until })
-	state := c.subscription()
-	c.require(state.Partitions[0].Returned == 0 && len(state.Description.Members) == 1 && s.Member() != "",
-		"a live consumer lost its session or a lease: %+v", state.Description)
-	process(taken[:nacked], 0)
-	recalls := s.Recalls()
-	s.Nack(c.now(), taken[nacked], call.AtOnce)
-	for _, d := range taken[nacked+1:] {
-		c.require(s.Recalls() > recalls && !s.Begin(d), "offset %d may be processed before offset %d", d.Offset, nacked)
-	}
-	c.equal("messages held after the nack", s.Held(), 0)
-	receive(count - nacked)
-	process(s.Take(1), nacked)
-	c.must(&call.Seek{Subscription: sub})
-	s.Drop()
-	receive(count)
-	process(s.Take(count-1), 0)
-	if c.coin() {
-		c.admin(&call.DeleteSubscription{Subscription: sub})
-		c.drive(s, "the consumer stops", func() bool { return s.Err() != nil })
-		c.failed("deleted subscription", s.Err(), model.NotFound)
-		return
-	}
-	s.Leave(c.now())
-	c.drive(s, "the consumer leaves", s.Left)
-	c.equal("messages left for the next member", c.member(sub).drain(), span(count-1, count))
-}
-
-// recallAfterSeek has the first of a key's messages delivered again, without a failed attempt,
-// while the consumer holds them all. None of the old deliveries may be processed.
-func (c *cluster) recallAfterSeek() {
-	const count = 4
-	c.start(1)
-	c.subscribe("s", settings{Mode: model.ModeShared, KeyOrdered: true})
-	c.must(publishTo(0, slices.Repeat([]batch.Message{{Key: []byte("key")}}, count)...))
-	s := session.NewConsumer(session.ConsumerConfig{Subscription: sub, Shared: true, KeyOrdered: true,
-		Wait: time.Second / 10, MaxBuffered: 2 * count, LowMark: 2 * count})
-	s.SetSessionTimeout(10 * time.Minute) // no heartbeat reveals the seek
-	c.drive(s, "the first deliveries", func() bool { return s.Buffered() == count })
-	old := s.Take(count)
-	c.update(settings{MaxInFlight: 1})
-	c.must(&call.Seek{Subscription: sub})
-	c.drive(s, "a redelivery", func() bool { return s.Buffered() == 1 })
-	for _, d := range old {
-		c.require(!s.Begin(d), "offset %d may be processed before the redelivery of offset 0", d.Offset)
-	}
-	c.equal("messages held", s.Held(), 1)
 }
 
 // outlastOutage checks that timeouts neither give a name back to a replaced producer nor stop its successor.

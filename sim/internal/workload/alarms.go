@@ -11,7 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-// This file compares diagnoses with the true state in a fault run. Package contract does so under longer incidents.
+// This file compares diagnoses with the true state in a fault run. The progress run does so under longer incidents.
 
 const (
 	drainedIsNoAlarm  = "a drained subscription has no alarm"

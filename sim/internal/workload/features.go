@@ -19,8 +19,8 @@ var featureProbes = map[string]string{
 	"share-groups": probeShareAccepted,
 }
 
-// featuresUnderFaults returns the features that the run used, or none if it had no fault. The contracts share the
-// probes, but hit none of featureProbes.
+// featuresUnderFaults returns the features that the run used, or none if it had no fault. The other suites share
+// the probes, but hit none of featureProbes.
 func (r *Runner) featuresUnderFaults() []string {
 	if r.nemesis == nil || len(r.nemesis.Struck) == 0 {
 		return nil

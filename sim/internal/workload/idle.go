@@ -11,14 +11,19 @@ import (
 func (r *Runner) checkIdle() (stuck string) {
 	w := r.World
 	random.Pick(w.Stream("directory check"), w.Nodes...).CheckDirectory(r.Final.Logs)
+	var leftovers []func() string
 	for _, n := range w.Nodes {
-		leftover := n.LeftoverWork()
-		stuck = cmp.Or(stuck, r.Eventually(w.Opts.Liveness, func() string {
+		leftovers = append(leftovers, n.LeftoverWork())
+	}
+	stuck = r.Eventually(w.Opts.Liveness, func() (first string) {
+		for i, leftover := range leftovers { // each must be polled, so that it sees every pause of the work
 			if work := leftover(); work != "" {
-				return work + compactionProgress(n)
+				first = cmp.Or(first, work+compactionProgress(w.Nodes[i]))
 			}
-			return ""
-		}))
+		}
+		return first
+	})
+	for _, n := range w.Nodes {
 		if stuck == "" {
 			r.require("each segment begins a file", n.SegmentWithoutFile)
 		}

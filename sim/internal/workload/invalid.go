@@ -52,7 +52,7 @@ func (r *Runner) startInvalid() {
 	}
 	k := &invalidLoad{Client: r.NewClient("invalid"), topic: o.Topics[0].Name}
 	kinds := []func() invalidRequest{k.topicSettings, k.subscriptionSettings, k.filter, k.message, k.encodedBatch,
-		k.policyChange, k.unauthorized}
+		k.policyChange, k.unauthorized, k.names, k.creation, k.options, k.publication, k.cursorRequest}
 	k.repeat(time.Second/time.Duration(o.Load.Invalid), func() {
 		draw := random.Pick(k.rand, kinds...)
 		k.send(draw())

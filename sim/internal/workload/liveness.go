@@ -8,7 +8,6 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/sim/internal/contract"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -62,7 +61,6 @@ func (r *Runner) liveness() string {
 	if stuck != "" {
 		return stuck
 	}
-	contract.Run(r.World)
 	return r.inOrder(r.restoreDrill, r.loseObjectsOnDisk)
 }
 
@@ -135,6 +133,7 @@ func (r *Runner) checkFinalLogs(c *Client) string {
 	if stuck := r.ReadBack(c); stuck != "" {
 		return stuck
 	}
+	r.checkAppendTimes()
 	r.checkPushed()
 	r.checkSubscribed()
 	r.checkTails()

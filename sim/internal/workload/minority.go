@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -43,6 +44,9 @@ func (r *Runner) failMinority() {
 	}
 	s := w.Stream("minority")
 	n := leaderToFail(w, catalog, s)
+	if kind == config.MinorityWrongClock && r.scheduling != nil {
+		n = cmp.Or(r.scheduling.scheduleAtLeader(catalog), n)
+	}
 	if n == nil {
 		return
 	}

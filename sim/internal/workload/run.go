@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
+	"github.com/tapedeck/tapedeck/sim/internal/contract"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -47,6 +48,8 @@ type Result struct {
 	// Features are those that the run used while faults struck.
 	Features []string
 	Excuses  []string // the names of those that switched a check off; see world.Excuse
+	// UnderFaults is the length of the safety phase, if the run has begun it.
+	UnderFaults time.Duration
 }
 
 // ExitOf returns the exit class of a violated invariant.
@@ -140,8 +143,7 @@ func Run(o config.Options, line func(string)) Result { return Watch(o, world.Vie
 
 // Watch is Run with somebody who looks on.
 func Watch(o config.Options, see world.View) (res Result) {
-	o = o.Clone() // an operator changes topics; the caller keeps what it asked for
-	w := world.New(o, see)
+	w := world.New(o.Clone(), see) // an operator changes topics; the caller keeps what it asked for
 	r := NewRunner(w)
 	r.features = o.Features()
 	defer func() {
@@ -153,6 +155,7 @@ func Watch(o config.Options, see world.View) (res Result) {
 		res.Operations, res.Acked, res.Probes, res.History = r.operations, r.acked, w.Probes, &r.Recorder.History
 		if r.nemesis != nil {
 			res.Strikes, res.FaultPoints = r.nemesis.Struck, r.nemesis.Points.Counts()
+			res.UnderFaults = o.Safety
 		}
 		res.Features, res.Excuses = r.featuresUnderFaults(), w.UsedExcuses
 		res.Final, res.Broken, res.Faults = r.Final, w.Broken, w.Faults
@@ -161,13 +164,29 @@ func Watch(o config.Options, see world.View) (res Result) {
 			see.Film.Finish(w)
 		}
 	}()
+	if o.HasFaultRun() {
+		res = r.runFaults()
+	}
+	if res.Exit != Passed {
+		return res
+	}
+	contract.Run(o, w)
+	if w.Broken != nil {
+		res.Exit, res.Why = ExitOf(w.Broken), w.Broken.String()
+	}
+	return res
+}
+
+// runFaults returns the verdict of the fault run.
+func (r *Runner) runFaults() (res Result) {
+	w := r.World
 	stuck := r.phases()
 	if stuck == "" && w.Broken == nil {
 		r.checkNewestValues()
 		r.checkFailuresAreCertain()
 	}
-	if stuck != "" && see.Line != nil {
-		w.Describe(see.Line)
+	if stuck != "" && w.Trace.Line != nil {
+		w.Describe(w.Trace.Line)
 	}
 	if w.Broken != nil {
 		res.Exit, res.Why = ExitOf(w.Broken), w.Broken.String()
@@ -251,7 +270,7 @@ func (r *Runner) phases() (stuck string) {
 	return r.liveness()
 }
 
-// Eventually runs until done says nothing is missing, asking it every quarter
+// Eventually runs until done says nothing is missing, asking it at least every quarter
 // of a virtual second; it returns what is missing when that has not changed for so
 // long, or much later: a slow run gets on, a stuck one does not.
 func (r *Runner) Eventually(within time.Duration, missing func() string) string {
@@ -260,8 +279,13 @@ func (r *Runner) Eventually(within time.Duration, missing func() string) string 
 
 // eventuallyBy is Eventually with a limit on the whole wait, which ends even one whose answer keeps changing.
 func (r *Runner) eventuallyBy(within, limit time.Duration, missing func() string) string {
+	const maxInterval = 250 * time.Millisecond
 	deadline, last, end := r.World.Loop.Now, "", r.World.Loop.Now+limit
-	for {
+	interval := maxInterval
+	if r.healed { // the many checks after the faults mostly need one round trip
+		interval /= 16
+	}
+	for ; ; interval = min(2*interval, maxInterval) {
 		m := missing()
 		if m == "" || r.World.Broken != nil {
 			return ""
@@ -272,7 +296,7 @@ func (r *Runner) eventuallyBy(within, limit time.Duration, missing func() string
 		if r.World.Loop.Now >= deadline {
 			return m
 		}
-		r.World.Run(250*time.Millisecond, nil)
+		r.World.Run(interval, nil)
 	}
 }
 

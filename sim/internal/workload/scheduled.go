@@ -114,6 +114,18 @@ func (s *scheduler) schedule() {
 	})
 }
 
+// scheduleAtLeader starts more requests, and returns the node whose clock could release their messages, or nil.
+func (l *scheduleLoad) scheduleAtLeader(catalog call.Catalog) *world.Node {
+	staging, exists := catalog.Topic(model.StagingName(l.topic))
+	if !exists {
+		return nil
+	}
+	for _, s := range l.schedulers {
+		s.schedule()
+	}
+	return l.run.World.LeaderOf(staging.Partitions[0])
+}
+
 func (l *scheduleLoad) acknowledge(models []*scheduledMessage, result *call.ScheduleResult) {
 	for i, m := range models {
 		m.id, m.acknowledged = result.IDs[i], l.run.World.TrueTime()

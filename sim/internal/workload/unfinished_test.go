@@ -15,8 +15,6 @@ var seeds = flag.Uint64("seeds", 2, "number of seeds whose histories are checked
 func TestUnfinishedHistoryDoesNotFail(t *testing.T) {
 	for seed := uint64(1); seed <= *seeds; seed++ {
 		o := config.FromSeed(seed)
-		o.Load.Contract = 0
-		o.Load.Progress = 0
 		res := Run(o, nil)
 		if res.Exit != Passed {
 			t.Fatalf("seed %d: %s", seed, res.Why)

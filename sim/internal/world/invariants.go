@@ -204,7 +204,7 @@ func (v *Invariants) replica(n *Node, r *replica.Replica) {
 	if view.Applied != look.applied {
 		look.applied = view.Applied
 		v.readiness.noteApplied(v.w.Loop.Now, &view)
-		v.machine(n, &view)
+		v.machine(n, &look.view)
 	}
 }
 

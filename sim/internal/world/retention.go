@@ -38,7 +38,7 @@ type appended struct {
 }
 
 func (r retention) observeTopic(t *model.Topic) {
-	if t.IsHidden() { // it trims finished messages; a contract checks that the others survive
+	if t.IsHidden() { // it trims finished messages; the workloads check that the others survive
 		return
 	}
 	for _, g := range t.Partitions {

@@ -12,6 +12,9 @@ STARTS   ?= 1
 TEST_SEEDS ?= 1..20
 RACE_SEEDS ?= 1..4
 
+# Seeds of the reference model, the progress check and the contracts in `make sweep`.
+SUITE_SEEDS ?= 1..12
+
 # Seeds that must give the same run on amd64 and arm64.
 ARM64_SEEDS ?= 1..8
 
@@ -92,7 +95,7 @@ race-concurrent: ## test node/live, client and segments with the race detector; 
 
 race-seeds: ### simulate RACE_SEEDS with the race detector
 	$(GO) build -race -o bin/tapedeck-sim-race ./cmd/tapedeck-sim
-	bin/tapedeck-sim-race sweep --seeds $(RACE_SEEDS)
+	bin/tapedeck-sim-race sweep --suite all --seeds $(RACE_SEEDS)
 
 request-costs: ### check the cost of every request type at its full size (about three minutes; test-integration runs a smaller size)
 	$(GO) test -tags integration -count 1 -timeout 30m -run '^TestIntegrationRequestCosts' ./node/live -args -cost.scale 1
@@ -201,17 +204,20 @@ exec-examples: build ### run the Python, Java and TypeScript examples under tape
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestExec(ExamplesSweep|Protocols)$$/$(RUN)' . -args -full
 
-sweep: build ## run many seeds: SEEDS=1..2000
+sweep: build ## run many seeds under faults, and a few of the other suites: SEEDS=1..2000
 	bin/tapedeck-sim sweep --seeds $(SEEDS)
+	@for suite in model progress contracts; do \
+		echo "suite     $$suite" && bin/tapedeck-sim sweep --suite $$suite --seeds $(SUITE_SEEDS) || exit; \
+	done
 
 replay: ### measure exact replay with the example application's bugs and those planted in client, node/live and net
 	$(GO) test -tags integration -count 1 -timeout 1h -v -run '^TestIntegrationReplay' ./cmd/tapedeck-sim -args -full
 
 coverage: ## run many seeds and report the statement coverage of core: SEEDS=1..2000 SWEEP=flags
-	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) $(SWEEP)
+	@GO='$(GO)' sh tools/coverage.sh $(SEEDS) --suite all $(SWEEP)
 
 probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage points
-	bin/tapedeck-sim sweep --seeds $(PROBE_SEEDS) --no-cold
+	bin/tapedeck-sim sweep --suite all --seeds $(PROBE_SEEDS) --no-cold
 
 sqlstore: ### test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
 	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)

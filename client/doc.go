@@ -22,4 +22,12 @@
 //
 // Sizes are in bytes, and offsets count a partition's messages from 0. The protocol logic is in
 // internal/session; this package adds connections, goroutines and the wall clock.
+//
+// # Buffers
+//
+//   - In shared mode, a subscriber whose handlers slow down gives its unstarted messages back after about four
+//     seconds, which uses no attempt. With key ordering, a key moves to an idle member once its buffered messages are
+//     finished.
+//   - In ordered mode, a subscriber drops the duplicates that a failover causes.
+//   - If a callback for errors is slow, reports beyond 10,000 are dropped.
 package client

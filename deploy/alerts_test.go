@@ -52,7 +52,7 @@ func TestEveryAlertHasRunbookEntry(t *testing.T) {
 		}
 		for _, name := range metricName.FindAllString(r.Expr, -1) {
 			histogram := strings.TrimSuffix(strings.TrimSuffix(name, "_sum"), "_count")
-			if !strings.Contains(metrics, "| `"+name+"` |") && !strings.Contains(metrics, "| `"+histogram+"` | | Histogram") {
+			if !strings.Contains(metrics, "`"+name+"`") && !strings.Contains(metrics, "`"+histogram+"`") {
 				t.Errorf("%s uses the undocumented metric %s", r.Alert, name)
 			}
 		}

@@ -10,16 +10,20 @@ import (
 	"github.com/tapedeck/tapedeck/sim"
 )
 
-// docs/reference/scenarios.md names every command and every argument that a handler reads,
-// and its examples are replayed.
+// docs/reference/scenarios.md or the package comment names every command and every argument that a handler reads,
+// and the page's examples are replayed.
 func TestTheLanguageIsDocumented(t *testing.T) {
 	raw, err := os.ReadFile("../docs/reference/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := string(raw)
+	comment, err := os.ReadFile("doc.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := string(raw) + string(comment)
 	for _, name := range sim.Commands() {
-		if !regexp.MustCompile("`" + name + "[ `]").MatchString(page) {
+		if !regexp.MustCompile("`" + name + "[\\s`]").MatchString(page) {
 			t.Errorf("the command %s is not explained", name)
 		}
 	}

@@ -35,7 +35,7 @@
 // # Files
 //
 // A history is written as JSON lines, one object each, fields in snake case
-// (docs/reference/histories.md explains each of them to those who write recorders):
+// (docs/reference/histories.md is the introduction for those who write recorders):
 //
 //	{"client":1,"call":5,"return":9,"outcome":"ok","publish":{"topic":"orders","partition":0,
 //	   "messages":[{"key":"a","payload":17}],"offset":3}}
@@ -61,4 +61,69 @@
 //
 // Call and return are nanoseconds on the history's clock (Moment); append times
 // are nanoseconds since the Unix epoch (model.Wall). Ranges are [from, to).
+//
+// # Fields
+//
+// history.go and final.go describe the fields. These have further rules:
+//
+//   - reason is the error text. NOT_FOUND means that the topic or subscription did not exist. With THROTTLED, a
+//     refused ack of several offsets may have partly succeeded.
+//   - A pull's generation rises with each seek or change of a partition's owner. If one pull has it, all later ones
+//     must have it. Repeating a pull_sequence repeats its response.
+//   - An ack can have offsets only if the history has the subscription's create. If the broker does not return the
+//     new cursor, record next. The cursor is optional for offsets with shared or dead_letters.
+//   - In shared mode, a nack's delay needs its delivery.
+//   - Without kept, a topic's messages may be deleted at any time. With filtered and no tag, any message may stay
+//     undelivered.
+//   - A log of several lines has the first log_start and the last high_watermark. Further cursors lines continue the
+//     list.
+//   - The check for drained leaves out subscriptions that were deleted or can expire, and partitions with a seek of
+//     unknown outcome.
+//   - A fault line has tag (a row label such as n1), from, to and text, and only annotates the picture.
+//
+// # Verdicts
+//
+//   - lost write: an acknowledged message is not at its offset in the final log, or compaction removed a message that
+//     had to stay, or a message was dropped as a repeat of one with another id.
+//   - phantom write: the log has a message that was never published or was rejected.
+//   - gap: an offset is missing inside a log or response.
+//   - inconsistent offsets: one offset held two different messages.
+//   - reordered: one producer's messages for a key are stored out of order.
+//   - key in two partitions: a key is in two partitions although the partition count never changed.
+//   - append time back: a later offset has an earlier append time.
+//   - duplicate: an idempotent producer's message is stored twice, or a partition has stored one id twice within the
+//     id_window.
+//   - fenced producer: an older epoch wrote after a newer one.
+//   - good batch refused: a batch got a sequence error although its predecessor was acknowledged.
+//   - retention too early: a message was deleted before its retention time.
+//   - log start back: a current response shows a lower log start than an earlier response.
+//   - read of the future: a message was read above the high watermark, before it was published, or although it later
+//     vanished.
+//   - high watermark back: a current response shows a lower high watermark than an earlier response.
+//   - non-monotonic pull: a member received older messages without a cause for redelivery.
+//   - skipped message: a message between two deliveries was omitted.
+//   - unseen message: a drained subscription never delivered a message.
+//   - unwanted message: a delivered message does not match the filter, or was redriven for another subscription.
+//   - two owners: two members received from one partition in the same generation.
+//   - cursor back: a cursor is below a successful ack.
+//   - ack after seek: an ack for a delivery before a seek took effect after it.
+//   - stale ack: an ack from a partition's former owner took effect.
+//   - refused ack took effect: a rejected ack moved the cursor.
+//   - redelivered after ack: a message was delivered after it was successfully acked.
+//   - seek wrong: a seek or a subscription's creation left a cursor at the wrong position.
+//   - two holders: a message was redelivered before its lease could have expired, or is twice in one delivery.
+//   - key order: a message went to a member that did not hold its key's previous message, or was acked after that one
+//     was nacked with behind.
+//   - attempts wrong: a delivery was not counted, the limit was exceeded, or the count rose more than nacks and
+//     expired leases explain.
+//   - subscription expired early: a subscription expired before its idle period ended.
+//   - lost message: a drained subscription passed a message that was neither acked by its holder, dead-lettered, nor
+//     given up and counted as discarded.
+//   - dead letter twice: a message was dead-lettered more than once without a seek in between.
+//   - dead letter early: a message was dead-lettered with attempts remaining, and without a reject.
+//   - redelivered early: a nacked message was delivered before its delay ended.
+//   - last attempt not isolated: with isolates, a message that was never nacked had its last attempt in a response
+//     with other messages.
+//   - not linearizable: no sequential order explains the responses about a log, a producer's sequences or epochs, a
+//     cursor, or the existence of a topic or subscription.
 package checker

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// The reference judges the histories of mutation_broker_test.go and their mutants by the guarantees in
-// docs/reference/histories.md. It shares no code or type with the checker. Since the operations do not overlap, it
+// The reference judges the histories of mutation_broker_test.go and their mutants by the verdicts in
+// the package comment. It shares no code or type with the checker. Since the operations do not overlap, it
 // replays them one by one.
 
 type judgment string

@@ -36,4 +36,22 @@
 //   - An OAUTHBEARER authorization identity must name the token's principal, with or without "oidc:". Extensions are
 //     ignored, and channel binding is refused.
 //   - The ACL operation CLUSTER_ACTION allows only OffsetForLeaderEpoch, and ACLs on transactional IDs allow nothing.
+//   - With acks=0, a failure closes the connection. So does the revocation of its token, or its expiry before the
+//     client has authenticated again.
+//   - Leader epochs do not start at 0, and fetched records carry the topic's first.
+//   - Consumers get gzip if the fetch starts inside a batch, if the batch was compacted or comes from a native
+//     producer that compresses, or if the consumer might not support its encoding.
+//   - A Fetch response has up to 16 MiB and waits at most a minute. An empty one can wait up to a second for a slow
+//     partition, even with a shorter fetch.max.wait.ms.
+//   - At the memory limit for groups, a join gets GROUP_MAX_SIZE_REACHED, and a commit INVALID_COMMIT_OFFSET_SIZE.
+//   - A group's regular expression has at most 16 \p classes, and matches only topics on which the member has a
+//     permission.
+//   - In the consumer protocol, a new member raises the group's epoch even if it subscribes to nothing, and every
+//     version of OffsetCommit accepts a member epoch. A member is asked for further partitions only after it has
+//     given up the previous ones.
+//   - A share consumer usually gets one response per topic at a time. A failover can extend its locks by 5 s. Before
+//     a node gives up a partition with key order, it waits up to 15 s for acknowledgements. Keys that still have
+//     unacknowledged records then wait until their locks expire.
+//   - DeleteAcls reports POLICY_VIOLATION for each native rule, and deletes its other matches. A request can have
+//     1,000 filters and 20,000 matches.
 package kafkaapi

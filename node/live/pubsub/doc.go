@@ -18,4 +18,13 @@
 //     rule is revoked. When its token ends, it gets Unavailable, so that the client reconnects with a current one.
 //   - Two requests that replace a resource's labels at the same time can leave labels of both.
 //   - A REST body of up to 64 KiB may use relaxed JSON, such as single quotes and trailing commas.
+//   - A response has at most 1,000 messages, or 2,500 on a stream, and about 3 MiB or one larger message. An idle
+//     Pull returns after 10 s. A page of a list has 100 entries by default, and at most 1,000.
+//   - A malformed ack ID fails the whole request. With exactly-once delivery, the error has
+//     PERMANENT_FAILURE_INVALID_ACK_ID, TRANSIENT_FAILURE_UNORDERED_ACK_ID or TRANSIENT_FAILURE_OTHER for each ID.
+//   - After a failover, leased messages stay leased for at least the subscription's ack deadline.
+//   - Clients see a native subscription's settings, even outside Google's ranges. Changing its Pub/Sub name ends
+//     their streams with NotFound. The ttl of an expiration_policy can be as short as a second.
+//   - An empty push_config keeps a natively set secret, concurrency and format for the next endpoint.
+//   - A push with metadata in HTTP headers omits the attributes tapedeck.kafka.1 and so on, and a key above 32 KiB.
 package pubsub

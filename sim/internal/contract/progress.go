@@ -11,6 +11,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/choice"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/subscription"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -210,6 +211,13 @@ func (r *progressRun) addWorker() {
 	r.workers = append(r.workers, w)
 	r.all = append(r.all, w)
 	w.step()
+}
+
+// delivered returns the monitor's record of a message that a foreign client has received.
+func (r *progressRun) delivered(m clientlib.Message) *progressMessage {
+	truth := r.monitor.Message(m.At.Partition, m.At.Offset)
+	truth.WasReturned = truth.WasReturned || m.Attempt > 1
+	return truth
 }
 
 func (r *progressRun) drawCallTime(willFail bool) time.Duration {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -150,7 +151,9 @@ func (r *shareRun) checkResponse(w *shareWorker, got *shareResponse) {
 	}
 	for _, other := range r.workers {
 		for _, held := range other.buffer {
-			at := slices.IndexFunc(got.keys, func(k shareKey) bool { return slices.Contains(held.keys, k) })
+			at := slices.IndexFunc(got.records, func(m *clientlib.Message) bool {
+				return slices.ContainsFunc(held.records, func(h *clientlib.Message) bool { return h.Key == m.Key })
+			})
 			if at >= 0 && r.isLocked(held) {
 				r.Violate(keyHasOneConsumer, "%s got %v while %s had a record of its key, locked for another %v (%v)",
 					w.member.ID, got.messages[at], other.member.ID, held.expires-r.Loop.Now, &r.plan)

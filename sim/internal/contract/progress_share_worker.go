@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -47,15 +48,9 @@ type brokerSession struct {
 // shareResponse has the records of one fetch.
 type shareResponse struct {
 	session  *brokerSession
-	accepts  []sharegroup.PartitionAcks
-	messages []*progressMessage
-	keys     []shareKey // by message
+	records  []*clientlib.Message
+	messages []*progressMessage // by record
 	expires  time.Duration
-}
-
-type shareKey struct {
-	partition model.Partition
-	hash      uint32
 }
 
 func (r *shareRun) newShareWorker(name string) *shareWorker {
@@ -113,7 +108,7 @@ func (w *shareWorker) openSession(broker int) {
 }
 
 // send makes a call, and steps after its outcome.
-func (w *shareWorker) send(q call.Client, done func(call.ClientResult, *model.Error)) {
+func (w *shareWorker) send(q call.Client, done world.Answer) {
 	r := w.run
 	r.Call(r.anyNode(), string(w.member.ID), q, 5*shareFetchWait, func(result call.ClientResult, err *model.Error) {
 		done(result, err)
@@ -152,35 +147,15 @@ func (w *shareWorker) receive(s *brokerSession, pulled *call.PullResult) {
 	r := w.run
 	s.Acquire(pulled, r.now())
 	got := &shareResponse{session: s, expires: r.Loop.Now + s.LockDuration()}
-	for _, acquired := range sharegroup.ByPartition(pulled) {
-		accepts := sharegroup.PartitionAcks{Partition: acquired.Partition}
-		for _, x := range acquired.Ranges {
-			accepts.Batches = append(accepts.Batches, sharegroup.Batch{First: int64(x.From), Last: int64(x.To) - 1,
-				Types: []sharegroup.AckType{sharegroup.Accept}})
-			got.keys = appendKeys(got.keys, &x)
-			for o := x.From; o < x.To; o++ {
-				m := r.monitor.Message(x.Partition, o)
-				m.WasReturned = m.WasReturned || x.Attempt > 1
-				got.messages = append(got.messages, m)
-			}
-		}
-		got.accepts = append(got.accepts, accepts)
+	for _, m := range clientlib.ShareRecords(pulled, r.plan.settings.KeyOrdered) {
+		got.records = append(got.records, &m)
+		got.messages = append(got.messages, r.delivered(m))
 	}
 	r.checkResponse(w, got)
 	for _, m := range got.messages {
 		w.member.Receive(m)
 	}
 	w.buffer = append(w.buffer, got)
-}
-
-func appendKeys(keys []shareKey, x *call.PulledRange) []shareKey {
-	for _, v := range x.Batches {
-		for i, end := v.Span(x.From, x.To); i < end; i++ {
-			hash, _ := v.Entry(i)
-			keys = append(keys, shareKey{x.Partition, hash})
-		}
-	}
-	return keys
 }
 
 func (w *shareWorker) startCall(b *shareResponse) {
@@ -222,17 +197,9 @@ func (w *shareWorker) endCall(willReturn bool) {
 }
 
 func (w *shareWorker) accept(b *shareResponse) {
-	pending := b.session.Acknowledge(b.accepts, w.run.now())
-	if len(pending.Calls) == 0 { // the locks have expired
-		pending.Finish()
-		return
-	}
+	acks := clientlib.ShareAcks(b.records, func(*clientlib.Message) sharegroup.AckType { return sharegroup.Accept })
 	w.acks++
-	w.send(pending.Calls[0], func(result call.ClientResult, err *model.Error) { // one Ack names all partitions
-		w.acks--
-		pending.Record(0, result, err)
-		pending.Finish()
-	})
+	clientlib.CompleteAcks(b.session.Acknowledge(acks, w.run.now()), w.send, func() { w.acks-- })
 }
 
 // endSession leaves the session's records in the buffer. The worker still handles them, but cannot accept them.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -24,13 +25,14 @@ const (
 // closes the stream after its last handler.
 type subscriber struct {
 	workerState
+	clientlib.Subscriber[*streamMessage]
 	stream, sequence uint64
 	unextended       []uint64 // the stream's deliveries
 
-	queued, running       []*streamMessage
-	acks, nacks, receipts []*streamMessage // for the next tick
-	hasTick               bool
-	hasStoppedReading     bool
+	receipts          []*streamMessage // for the next tick
+	hasTick           bool
+	isLeaving         bool
+	hasStoppedReading bool
 
 	extendedAt time.Duration // when the coordinator first confirmed an extension since its failover; 0: never
 	// isKnown says that a later delivery has replicated that.
@@ -40,22 +42,21 @@ type subscriber struct {
 }
 
 type streamMessage struct {
+	clientlib.Message
 	truth      *progressMessage
-	lane       lane
-	delivery   uint64
-	generation model.Generation
 	receivedAt time.Duration
-	call       *progressCall
 }
 
 func (r *progressRun) newSubscriber(cfg progressMemberConfig, slowdown int) *subscriber {
 	cfg.IsForeign = true
 	s := &subscriber{workerState: workerState{run: r, member: r.monitor.Join(cfg), slowdown: slowdown}}
+	s.Subscription = sub
+	s.Handlers = cfg.Handlers
 	s.stream = uint64(r.Loop.Now)
 	s.sequence = s.stream
 	s.pull()
 	s.every(streamRenewal, s.renew)
-	s.every(subscriberExtension/2, func() { s.extend(slices.Concat(s.queued, s.running)) })
+	s.every(subscriberExtension/2, func() { s.extend(s.Held) })
 	return s
 }
 
@@ -98,7 +99,11 @@ func (s *subscriber) pull() {
 			s.longLeaseEnd = s.run.Loop.Now + streamDeadline
 		}
 		if s.isDead {
-			s.settle(messages, func(named call.ExtendLease) call.Client { return nackOf(named, true) })
+			if len(messages) > 0 {
+				nack := s.Nack(messages)
+				nack.Unsent = true
+				s.send(nack, 0, nil)
+			}
 			return
 		}
 		s.receive(messages)
@@ -108,20 +113,8 @@ func (s *subscriber) pull() {
 }
 
 func (s *subscriber) messagesOf(result *call.PullResult) (messages []*streamMessage) {
-	for _, r := range result.Ranges {
-		for _, view := range r.Batches {
-			decoded, err := view.Messages(world.Decompress)
-			s.run.require(err == nil, "decoding a batch: %v", err)
-			for i, end := view.Span(r.From, r.To); i < end; i++ {
-				m := &streamMessage{truth: s.run.monitor.Message(r.Partition, view.Base()+model.Offset(i)),
-					delivery: result.Delivery, generation: result.Generation, receivedAt: s.run.Loop.Now}
-				m.truth.WasReturned = m.truth.WasReturned || r.Attempt > 1
-				if s.run.plan.settings.KeyOrdered {
-					m.lane = lane{isOrdered: true, partition: r.Partition, key: string(decoded[i].Key)}
-				}
-				messages = append(messages, m)
-			}
-		}
+	for _, m := range clientlib.Messages(result, result.Ranges, s.run.plan.settings.KeyOrdered) {
+		messages = append(messages, &streamMessage{Message: m, truth: s.run.delivered(m), receivedAt: s.run.Loop.Now})
 	}
 	return messages
 }
@@ -132,7 +125,7 @@ func (s *subscriber) receive(messages []*streamMessage) {
 	}
 	s.run.Trace.Say(s.run.Loop.Now, string(s.member.ID), world.KindClient, "is sent %d messages, from %v: unread=%v",
 		len(messages), messages[0].truth, s.hasStoppedReading)
-	s.unextended = append(s.unextended, messages[0].delivery)
+	s.unextended = append(s.unextended, messages[0].Delivery)
 	for _, m := range messages {
 		s.member.Receive(m.truth)
 	}
@@ -141,13 +134,13 @@ func (s *subscriber) receive(messages []*streamMessage) {
 		return
 	case s.isLeaving:
 		s.hasStoppedReading = true
-		s.nacks = append(s.nacks, messages...)
 		for _, m := range messages {
+			s.Finish(m, false)
 			s.member.Drop(m.truth)
 			m.truth.WasReturned = true
 		}
 	default:
-		s.queued = append(s.queued, messages...)
+		s.Held = append(s.Held, messages...)
 	}
 	s.receipts = append(s.receipts, messages...)
 	s.step()
@@ -157,8 +150,8 @@ func (s *subscriber) step() {
 	if s.isDead {
 		return
 	}
-	s.startCalls()
-	isDrained := s.isLeaving && len(s.queued)+len(s.running) == 0
+	s.StartHandlers(s.startCall)
+	isDrained := s.isLeaving && len(s.Held) == 0
 	switch {
 	case isDrained:
 		s.flush()
@@ -166,94 +159,44 @@ func (s *subscriber) step() {
 		s.member.Exit()
 		s.awaitStreamDeadline()
 		s.run.Trace.Say(s.run.Loop.Now, string(s.member.ID), world.KindClient, "closes its stream")
-	case !s.hasTick && len(s.acks)+len(s.nacks)+len(s.receipts) > 0:
+	case !s.hasTick && (s.HasBatch() || len(s.receipts) > 0):
 		s.hasTick = true
 		s.run.Loop.After(s.run.rand.Between(0, subscriberTick), s.flush)
 	}
 }
 
-func (s *subscriber) startCalls() {
-	isBusy := map[lane]bool{}
-	for _, m := range s.running {
-		isBusy[m.lane] = m.lane.isOrdered
-	}
-	s.queued = slices.DeleteFunc(s.queued, func(m *streamMessage) bool {
-		starts := !isBusy[m.lane] && len(s.running) < s.member.Handlers
-		if starts {
-			isBusy[m.lane] = m.lane.isOrdered
-			s.startCall(m)
-		}
-		return starts
-	})
-}
-
 func (s *subscriber) startCall(m *streamMessage) {
-	r := s.run
-	m.call = s.member.Start(m.truth)
-	s.running = append(s.running, m)
-	willFail := m.truth.IsBad || r.monitor.inOutage() || s.member.IsBroken()
-	r.Trace.Say(r.Loop.Now, string(s.member.ID), world.KindClient, "starts %v: fails=%v", m.truth, willFail)
-	r.Loop.After(r.drawCallTime(willFail)*time.Duration(s.slowdown), func() {
-		if s.isDead {
-			return
-		}
-		s.running = slices.DeleteFunc(s.running, func(other *streamMessage) bool { return other == m })
-		if willFail || r.monitor.inOutage() {
-			m.call.End(progressFailed)
-			s.nacks = append(s.nacks, m)
-		} else {
-			m.call.End(progressSucceeded)
-			s.acks = append(s.acks, m)
-		}
+	var c *progressCall
+	c = s.runHandler([]*progressMessage{m.truth}, func(outcome progressOutcome) {
+		c.End(outcome)
+		s.Finish(m, outcome == progressSucceeded)
 		s.step()
 	})
 }
 
+// flush sends one request of each kind. A progress run has no seeks, so any generation will do.
 func (s *subscriber) flush() {
 	if s.isDead {
 		return
 	}
-	s.settle(s.acks, func(named call.ExtendLease) call.Client {
-		return &call.Ack{Subscription: sub, Member: named.Member, Generation: named.Generation, Offsets: named.Offsets,
-			Deliveries: named.Deliveries}
-	})
-	s.settle(s.nacks, func(named call.ExtendLease) call.Client { return nackOf(named, false) })
+	acks, nacks := s.TakeBatch()
+	if len(acks) > 0 {
+		s.send(s.Ack(acks), 0, nil)
+	}
+	if len(nacks) > 0 {
+		s.send(s.Nack(nacks), 0, nil)
+	}
 	s.extend(s.receipts)
-	s.acks = nil
-	s.nacks = nil
 	s.receipts = nil
 	s.hasTick = false
-}
-
-func nackOf(named call.ExtendLease, isUnsent bool) *call.Nack {
-	return &call.Nack{Subscription: sub, Member: named.Member, Generation: named.Generation, Offsets: named.Offsets,
-		Deliveries: named.Deliveries, Unsent: isUnsent}
-}
-
-// naming returns a request for some messages. A progress run has no seeks, so any of their generations will do.
-func naming(messages []*streamMessage) call.ExtendLease {
-	named := call.ExtendLease{Subscription: sub, Member: "pubsub", Generation: messages[0].generation}
-	for _, m := range messages {
-		named.Offsets = append(named.Offsets, m.truth.PartitionOffset)
-		named.Deliveries = append(named.Deliveries, m.delivery)
-	}
-	return named
-}
-
-func (s *subscriber) settle(messages []*streamMessage, request func(call.ExtendLease) call.Client) {
-	if len(messages) > 0 {
-		s.send(request(naming(messages)), 0, nil)
-	}
 }
 
 func (s *subscriber) extend(messages []*streamMessage) {
 	if len(messages) == 0 {
 		return
 	}
-	q := naming(messages)
-	q.Extension = subscriberExtension
 	receivedAt := messages[len(messages)-1].receivedAt
-	s.send(&q, 0, func(call.ClientResult) {
+	s.send(s.Extend(messages, subscriberExtension), 0, func(call.ClientResult) {
 		if !s.hasShownExtension() && receivedAt > s.run.failedOverAt {
 			s.extendedAt = s.run.Loop.Now
 		}
@@ -286,11 +229,7 @@ func (s *subscriber) leave() {
 }
 
 func (s *subscriber) crash() {
-	s.isDead = true
-	s.member.Crash()
-	for _, m := range s.running {
-		m.call.End(progressInterrupted)
-	}
+	s.workerState.crash()
 	s.run.longLeasesEnd = max(s.run.longLeasesEnd, s.longLeaseEnd)
 	s.awaitStreamDeadline()
 }

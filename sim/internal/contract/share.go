@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,7 +10,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 const (
@@ -93,40 +96,31 @@ func (s *shareSession) acceptAll() {
 	}
 }
 
-// acksOf takes records that ascend in each partition.
-func (s *shareSession) acksOf(records positions, kind sharegroup.AckType) (acks []sharegroup.PartitionAcks) {
-	for _, p := range s.scope {
-		acks = append(acks, sharegroup.PartitionAcks{Partition: p})
-	}
+// acknowledge takes records in the order of their response. The function that it returns makes the calls, and returns
+// an error of any partition.
+func (s *shareSession) acknowledge(records positions, kind sharegroup.AckType) (complete func() *kafka.Error) {
+	var messages []*clientlib.Message
 	for _, at := range records {
-		p := &acks[slices.Index(s.scope, at.Partition)]
-		p.Batches = append(p.Batches,
-			sharegroup.Batch{First: int64(at.Offset), Last: int64(at.Offset), Types: []sharegroup.AckType{kind}})
+		messages = append(messages, &clientlib.Message{At: at})
 	}
-	return acks
-}
-
-func (s *shareSession) tryAck(records positions, kind sharegroup.AckType) *kafka.Error {
-	return s.complete(s.Acknowledge(s.acksOf(records, kind), s.now()))
-}
-
-// complete makes the calls of an acknowledgement, and returns an error of any partition.
-func (s *shareSession) complete(pending *sharegroup.Acknowledgement) *kafka.Error {
-	for i, q := range pending.Calls {
+	acks := clientlib.ShareAcks(messages, func(*clientlib.Message) sharegroup.AckType { return kind })
+	pending := s.Acknowledge(acks, s.now())
+	send := func(q call.Client, done world.Answer) {
 		r := s.c.try(q)
-		pending.Record(i, r.result, r.err)
+		done(r.result, r.err)
 	}
-	pending.Finish()
-	for _, p := range s.scope {
-		if err := pending.Err(p); err != nil {
-			return err
-		}
+	return func() (err *kafka.Error) {
+		clientlib.CompleteAcks(pending, send, func() {
+			for _, p := range acks {
+				err = cmp.Or(err, pending.Err(p.Partition))
+			}
+		})
+		return err
 	}
-	return nil
 }
 
 func (s *shareSession) ack(records positions, kind sharegroup.AckType) {
-	err := s.tryAck(records, kind)
+	err := s.acknowledge(records, kind)()
 	s.c.require(err == nil, "acknowledging %v with type %d: %v", records, kind, err)
 }
 
@@ -271,15 +265,15 @@ func (c *cluster) lateAcknowledgements() {
 	c.publish(1)
 	held := first.fetchAll()
 	kinds := []sharegroup.AckType{sharegroup.Accept, sharegroup.Reject, sharegroup.Renew}
-	var late []*sharegroup.Acknowledgement
+	var late []func() *kafka.Error
 	for _, kind := range kinds {
-		late = append(late, first.Acknowledge(first.acksOf(held, kind), first.now()))
+		late = append(late, first.acknowledge(held, kind))
 	}
 	c.must(first.Close(first.now(), sharegroup.ClientLeft)[0]) // like the end of its lock
 	second.ack(second.fetchAll(), sharegroup.Accept)
 	c.disrupt()
 	for i, kind := range kinds {
-		c.require(first.complete(late[i]) != nil, "type %d was confirmed for %v after another member's accept", kind, held)
+		c.require(late[i]() != nil, "type %d was confirmed for %v after another member's accept", kind, held)
 	}
 }
 
@@ -320,6 +314,7 @@ func (c *cluster) recreatedGroup() {
 		sessions = append(sessions, s)
 	}
 	sessions[0].bind()
-	c.require(sessions[0].tryAck(span(0, 1), sharegroup.Release) != nil, "a record of another member was released")
+	release := sessions[0].acknowledge(span(0, 1), sharegroup.Release)
+	c.require(release() != nil, "a record of another member was released")
 	sessions[1].ack(span(0, 1), sharegroup.Accept)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
@@ -73,8 +74,10 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 		work: r.work(ref), desks: map[model.Partition]*desk{}}
 	c.after, c.got, c.heard = c.take, c.brought, c.judgePull
 	if cfg.Handover {
-		c.handlers = &handlers{concurrency: cfg.Concurrency, isSlow: cl.rand.IntN(3) == 0,
+		c.handlers = &handlers{isSlow: cl.rand.IntN(3) == 0,
 			hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
+		c.handlers.Handlers = clientlib.Handlers[callRecord]{Session: s, Concurrency: cfg.Concurrency, Shared: cfg.Shared,
+			KeyOrdered: cfg.KeyOrdered, Start: c.startHandler, Interrupted: c.noteInterrupted}
 		c.handlers.stalls = number == stallingConsumer
 		cl.hasHandovers = c.handlers.hasOwnName
 	}

@@ -31,14 +31,15 @@ func (c *Client) noteUnguarded(q call.Client, result call.ClientResult) {
 }
 
 func (c *consumer) noteCall(running *handlerCall, succeeded bool) {
-	if !succeeded || running.order == (orderKey{}) {
+	d, order := &running.Messages[0], running.Record.order
+	if !succeeded || !order.IsOrdered {
 		return
 	}
 	now := c.run.World.Loop.Now
 	c.run.calls[c.ref] = append(c.run.calls[c.ref], finishedCall{
-		generation: running.d.Generation,
-		Call: handlerorder.Call{Member: c.name, Partition: uint32(running.d.Partition), Key: running.order.key,
-			Offset: uint64(running.d.Offset), Start: now, End: now, Succeeded: true},
+		generation: d.Generation,
+		Call: handlerorder.Call{Member: c.name, Partition: uint32(d.Partition), Key: order.Key,
+			Offset: uint64(d.Offset), Start: now, End: now, Succeeded: true},
 	})
 }
 

@@ -1,54 +1,40 @@
 package workload
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/session"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
-// handlers runs a consumer's messages as the Go client's Run does. Some calls are slow, and all stop at their deadline.
+// handlers are a consumer's handlers. Some calls are slow, and all stop at their deadline.
 type handlers struct {
-	concurrency int
-	isSlow      bool // its buffer outlasts a handover
-	stalls      bool // some calls take so long that it gives the waiting messages back
-	queued      []session.Delivery
-	running     []*handlerCall
+	clientlib.Handlers[callRecord]
+	isSlow bool // its buffer outlasts a handover
+	stalls bool // some calls take so long that it gives the waiting messages back
 	// hasOwnName says that no other process uses the member's name. The manual promises nothing otherwise.
 	hasOwnName bool
 	// hasAssignment says that the coordinator takes part in handovers.
 	hasAssignment bool
-	leaving       bool
 }
 
 // handlerCall is one running message.
-type handlerCall struct {
+type handlerCall = clientlib.Call[callRecord]
+
+type callRecord struct {
 	consumer *consumer
-	d        session.Delivery
 	order    orderKey
-	began    model.Mono
-	deadline model.Mono
+	deadline model.Mono // for which a timer is set
 }
 
-// orderKey names messages that must not be handled at the same time. The zero value stands for no order.
+// orderKey names messages that must not be handled at the same time.
 type orderKey struct {
-	ref       string
-	partition model.Partition
-	key       string
-}
-
-func (c *consumer) orderOf(d *session.Delivery) orderKey {
-	switch {
-	case !c.shared():
-		return orderKey{ref: c.ref, partition: d.Partition}
-	case c.work.KeyOrdered && len(d.Message.Key) > 0:
-		return orderKey{ref: c.ref, partition: d.Partition, key: string(d.Message.Key)}
-	}
-	return orderKey{}
+	ref string
+	clientlib.Lane
 }
 
 func (c *consumer) noteAssignment(result call.ClientResult) {
@@ -57,52 +43,24 @@ func (c *consumer) noteAssignment(result call.ClientResult) {
 	}
 }
 
-// runHandlers stops the calls whose time is up, and starts all that can start.
+// runHandlers does all that is due, and comes back at each call's deadline.
 func (c *consumer) runHandlers() {
-	h := c.handlers
-	c.session.AssignmentChanges()
-	for _, running := range slices.Clone(h.running) {
-		c.watchDeadline(running)
-	}
-	if h.leaving {
-		if len(h.running) == 0 {
-			c.session.Leave(c.now())
+	c.handlers.Step(c.now())
+	for _, running := range c.handlers.Running {
+		deadline := c.handlers.Deadline(running)
+		if deadline != running.Record.deadline && deadline != model.Never {
+			c.later(deadline.Sub(c.now()), c.pump)
 		}
-		return
+		running.Record.deadline = deadline
 	}
-	h.queued = append(h.queued, c.session.Take(0)...)
-	isBusy := map[orderKey]bool{}
-	for _, running := range h.running {
-		isBusy[running.order] = running.order != orderKey{}
-	}
-	waiting := h.queued[:0]
-	for _, d := range h.queued {
-		order := c.orderOf(&d)
-		if len(h.running) == h.concurrency || isBusy[order] {
-			waiting = append(waiting, d)
-			continue
-		}
-		switch c.session.Start(c.now(), &d) {
-		case session.Admitted:
-			isBusy[order] = order != orderKey{}
-			c.startHandler(d, order)
-		case session.Postponed:
-			isBusy[order] = order != orderKey{}
-			waiting = append(waiting, d)
-		case session.Skipped:
-		}
-	}
-	h.queued = waiting
 }
 
-func (c *consumer) startHandler(d session.Delivery, order orderKey) {
-	running := &handlerCall{consumer: c, d: d, order: order, began: c.now()}
-	c.session.BeginCall(running.began)
-	c.handed(&d)
+func (c *consumer) startHandler(running *handlerCall) {
+	d := &running.Messages[0]
+	running.Record = callRecord{consumer: c, order: orderKey{c.ref, c.handlers.LaneOf(d)}}
+	c.handed(d)
 	c.checkOwner(running)
 	c.checkExclusive(running)
-	c.handlers.running = append(c.handlers.running, running)
-	c.watchDeadline(running)
 
 	duration := c.rand.Near(0, c.run.paced(5*time.Millisecond))
 	const callsPerSlowOne, callsPerStall = 12, 3
@@ -117,81 +75,65 @@ func (c *consumer) startHandler(d session.Delivery, order orderKey) {
 		duration = c.rand.Near(0, 2*timeout)
 	}
 	c.later(duration, func() {
-		if c.endHandler(running) {
+		if c.handlers.End(c.now(), running) {
+			c.forgetCall(running)
 			c.checkOwner(running)
-			c.noteCall(running, c.finish(&running.d))
+			c.noteCall(running, c.finish(d))
 			c.pump()
 		}
 	})
 }
 
-// watchDeadline interrupts a call at its deadline, which any response can move.
-func (c *consumer) watchDeadline(running *handlerCall) {
-	deadline := c.session.HandlerDeadline(&running.d)
-	if deadline <= c.now() {
-		c.run.probe("handler interrupted")
-		c.endHandler(running)
-		c.session.Interrupt(c.now(), &running.d)
-		c.handlers.queued = slices.Insert(c.handlers.queued, 0, running.d)
-		return
-	}
-	if deadline != running.deadline && deadline != model.Never {
-		c.later(deadline.Sub(c.now()), c.pump)
-	}
-	running.deadline = deadline
+func (c *consumer) noteInterrupted(running *handlerCall) {
+	c.run.probe("handler interrupted")
+	c.forgetCall(running)
 }
 
-// endHandler reports whether the call was still running.
-func (c *consumer) endHandler(running *handlerCall) bool {
-	i := slices.Index(c.handlers.running, running)
-	if i < 0 {
-		return false
+func (c *consumer) forgetCall(running *handlerCall) {
+	if order := running.Record.order; c.run.handling[order] == running {
+		delete(c.run.handling, order)
 	}
-	c.handlers.running = slices.Delete(c.handlers.running, i, i+1)
-	c.session.EndCall(c.now(), running.began, 1)
-	if c.run.handling[running.order] == running {
-		delete(c.run.handling, running.order)
-	}
-	return true
 }
 
 // checkOwner fails if a call runs, with time left, although its ordered partition is another member's.
 func (c *consumer) checkOwner(running *handlerCall) {
-	hasTimeLeft := c.now() < c.session.HandlerDeadline(&running.d)
+	d := &running.Messages[0]
+	hasTimeLeft := c.now() < c.handlers.Deadline(running)
 	if c.shared() || !c.handlers.hasOwnName || !c.handlers.hasAssignment || !hasTimeLeft {
 		return
 	}
-	state, known := c.run.World.Invariants.SubscriptionPartition(c.ref, running.d.Partition)
+	state, known := c.run.World.Invariants.SubscriptionPartition(c.ref, d.Partition)
 	// With access control, the coordinator's names have a suffix.
 	isOwner := strings.HasPrefix(string(state.Owner)+".", string(c.session.Member())+".")
-	if known && running.d.Generation < state.Fence && state.Owner != "" && !isOwner {
+	if known && d.Generation < state.Fence && state.Owner != "" && !isOwner {
 		c.run.World.Violate("two members handle one key",
 			"%s handles offset %d of partition %d (generation %d), which %s has had since generation %d",
-			c.name, running.d.Offset, running.d.Partition, running.d.Generation, state.Owner, state.Fence)
+			c.name, d.Offset, d.Partition, d.Generation, state.Owner, state.Fence)
 	}
 }
 
 // checkExclusive fails if another member is handling a message of the same partition or key.
 func (c *consumer) checkExclusive(started *handlerCall) {
-	if started.order == (orderKey{}) || !c.handlers.hasOwnName || !c.handlers.hasAssignment {
+	order := started.Record.order
+	if !order.IsOrdered || !c.handlers.hasOwnName || !c.handlers.hasAssignment {
 		return
 	}
 	if c.run.handling == nil {
 		c.run.handling = map[orderKey]*handlerCall{}
 	}
-	other := c.run.handling[started.order]
-	c.run.handling[started.order] = started
-	if other == nil || other.consumer.dead || other.deadline <= c.now() {
+	other := c.run.handling[order]
+	c.run.handling[order] = started
+	if other == nil || other.Record.consumer.dead || other.Record.deadline <= c.now() {
 		return
 	}
-	wasUnguarded := c.shared() && c.run.unguarded[message{c.ref, other.d.Partition, other.d.Offset}]
+	d, at := &started.Messages[0], &other.Messages[0]
+	wasUnguarded := c.shared() && c.run.unguarded[message{c.ref, at.Partition, at.Offset}]
 	if c.run.World.Excused(world.MemberWithoutHandover, wasUnguarded) {
 		return
 	}
 	c.run.World.Violate("two members handle one key",
 		"%s starts offset %d of partition %d (generation %d), while %s is at offset %d (generation %d)",
-		c.name, started.d.Offset, started.d.Partition, started.d.Generation, other.consumer.name, other.d.Offset,
-		other.d.Generation)
+		c.name, d.Offset, d.Partition, d.Generation, other.Record.consumer.name, at.Offset, at.Generation)
 }
 
 // leave ends the session in good order, after the running handlers.
@@ -199,12 +141,7 @@ func (c *consumer) leave() {
 	if c.handlers == nil {
 		c.session.Leave(c.now())
 	} else {
-		c.handlers.leaving = true
-		var running []session.Delivery
-		for _, handler := range c.handlers.running {
-			running = append(running, handler.d)
-		}
-		c.session.Drain(c.now(), running)
+		c.handlers.Leave(c.now())
 	}
 	c.pump()
 }

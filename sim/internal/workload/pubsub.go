@@ -99,36 +99,36 @@ func (p *pubsubLoad) mayBeDeleted(at call.PartitionOffset) bool {
 // checkReceived compares a delivery with the earlier ones that are not settled, and whose leases must last.
 func (p *pubsubLoad) checkReceived(by *subscriber, d *received, q *call.Pull) {
 	w := p.run.World
-	name := messageInGeneration{d.at, d.generation}
+	name := messageInGeneration{d.At, d.Generation}
 	m := p.messages[name]
 	if m == nil {
-		m = &subscribedMessage{key: d.key}
+		m = &subscribedMessage{key: d.Key}
 		p.messages[name] = m
 	}
-	d.message = m
-	p.generation = max(p.generation, d.generation)
-	m.latest = max(m.latest, d.delivery)
+	d.record = m
+	p.generation = max(p.generation, d.Generation)
+	m.latest = max(m.latest, d.Delivery)
 	p.checkConfirmedIsLatest(d)
 	own := uint32(0)
 	for _, s := range p.subscribers {
-		for _, other := range s.held {
-			if other.delivery > d.delivery || other.leasedUntil <= w.Loop.Now {
+		for _, other := range s.Held {
+			if other.Delivery > d.Delivery || other.leasedUntil <= w.Loop.Now {
 				continue
 			}
-			if other.generation < d.generation {
+			if other.Generation < d.Generation {
 				p.checkSeekWaited(by, d, s, other)
 			}
-			if other.generation != d.generation {
+			if other.Generation != d.Generation {
 				continue
 			}
-			sameKey := d.key != 0 && other.key == d.key && other.at.Partition == d.at.Partition
-			if other.at == d.at || (sameKey && s != by) {
-				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.at.Partition, d.at.Offset,
-					s.name, other.at.Partition, other.at.Offset)
+			sameKey := d.Key != 0 && other.Key == d.Key && other.At.Partition == d.At.Partition
+			if other.At == d.At || (sameKey && s != by) {
+				w.Violate(pubsubOneHolder, "%s received %d@%d while %s holds %d@%d", by.name, d.At.Partition, d.At.Offset,
+					s.name, other.At.Partition, other.At.Offset)
 			}
 			if sameKey && s == by && q.Buffered.OnePerKey {
-				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.at.Partition, d.at.Offset,
-					other.at.Partition, other.at.Offset)
+				w.Violate(pubsubOnePerKey, "%s received %d@%d while it holds %d@%d", by.name, d.At.Partition, d.At.Offset,
+					other.At.Partition, other.At.Offset)
 			}
 			if s == by && p.mustBeLeased(other) && other.countsToward(d) {
 				own++
@@ -147,33 +147,33 @@ func (p *pubsubLoad) mustBeLeased(d *received) bool {
 	}
 	// docs/reference/pubsub.md: "Without ordering or exactly-once delivery, an earlier delivery's ID acknowledges the
 	// message".
-	mayHaveLateAck := !p.exactlyOnce() && d.message.succeeded != 0
-	return !mayHaveLateAck && !p.mayBeDeleted(d.at)
+	mayHaveLateAck := !p.exactlyOnce() && d.record.succeeded != 0
+	return !mayHaveLateAck && !p.mayBeDeleted(d.At)
 }
 
 func (p *pubsubLoad) noteSuccess(d *received) {
-	m := d.message
+	m := d.record
 	if m.succeeded == 0 {
 		p.handled++
 	}
-	m.succeeded = max(m.succeeded, d.delivery)
+	m.succeeded = max(m.succeeded, d.Delivery)
 }
 
 func (p *pubsubLoad) noteConfirmed(d *received) {
-	m := d.message
-	if m.confirmed != 0 && !p.mayBeDeleted(d.at) {
+	m := d.record
+	if m.confirmed != 0 && !p.mayBeDeleted(d.At) {
 		p.run.World.Violate(pubsubExactlyOnce, "the acks of deliveries %d and %d of %d@%d were both confirmed",
-			m.confirmed, d.delivery, d.at.Partition, d.at.Offset)
+			m.confirmed, d.Delivery, d.At.Partition, d.At.Offset)
 	}
-	m.confirmed = d.delivery
+	m.confirmed = d.Delivery
 	d.isConfirmed = true
 	p.checkConfirmedIsLatest(d)
 }
 
 func (p *pubsubLoad) checkConfirmedIsLatest(d *received) {
-	if m := d.message; m.confirmed != 0 && m.latest > m.confirmed {
+	if m := d.record; m.confirmed != 0 && m.latest > m.confirmed {
 		p.run.World.Violate(pubsubExactlyOnce, "%d@%d has delivery %d after the confirmed ack of delivery %d",
-			d.at.Partition, d.at.Offset, m.latest, m.confirmed)
+			d.At.Partition, d.At.Offset, m.latest, m.confirmed)
 	}
 }
 
@@ -211,7 +211,7 @@ func (p *pubsubLoad) awaitDrained() string {
 			return fmt.Sprintf("undrained: subscription %s does not drain: %s", p.sub.Ref(), lag)
 		}
 		for _, s := range p.subscribers {
-			if open := len(s.held) + s.settling; open > 0 {
+			if open := len(s.Held) + s.settling; open > 0 {
 				return fmt.Sprintf("undrained: %s has %d unsettled messages", s.name, open)
 			}
 		}

@@ -27,7 +27,7 @@ func (s *subscriber) changeLeasesExactlyOnce(q *call.ChangeLeases, deliveries []
 	type beforeRequest struct{ isConfirmed, isRedelivered bool }
 	before := make([]beforeRequest, len(deliveries))
 	for i, d := range deliveries {
-		before[i] = beforeRequest{isConfirmed: d.isConfirmed, isRedelivered: d.message.latest > d.delivery}
+		before[i] = beforeRequest{isConfirmed: d.isConfirmed, isRedelivered: d.record.latest > d.Delivery}
 	}
 	s.call(q, func(result call.ClientResult, err *model.Error) {
 		done(err == nil)
@@ -36,17 +36,17 @@ func (s *subscriber) changeLeasesExactlyOnce(q *call.ChangeLeases, deliveries []
 		}
 		for i, d := range deliveries {
 			isRefused := refusalOf(result, d) != 0
-			mayBeFenced := s.load.firstSeekAfter(d.generation) != nil || s.load.generation > d.generation
+			mayBeFenced := s.load.firstSeekAfter(d.Generation) != nil || s.load.generation > d.Generation
 			switch {
-			case s.load.mayBeDeleted(d.at):
+			case s.load.mayBeDeleted(d.At):
 			case before[i].isConfirmed && !isRefused:
 				s.world.Probe(probeLateChangeConfirmed)
 			case before[i].isConfirmed && !mayBeFenced:
 				s.world.Violate(pubsubLeaseChanges, "%s was refused delivery %d of %d@%d after its confirmed ack or nack",
-					s.name, d.delivery, d.at.Partition, d.at.Offset)
+					s.name, d.Delivery, d.At.Partition, d.At.Offset)
 			case before[i].isRedelivered && !d.isHandled && !isRefused:
 				s.world.Violate(pubsubLeaseChanges, "%s has extended delivery %d of %d@%d after a later one",
-					s.name, d.delivery, d.at.Partition, d.at.Offset)
+					s.name, d.Delivery, d.At.Partition, d.At.Offset)
 			}
 			if q.Extension == 0 && !isRefused {
 				d.isConfirmed = true

@@ -52,7 +52,7 @@ func (p *pubsubLoad) seek() {
 }
 
 func (s *subscriber) holdsKey() bool {
-	return slices.ContainsFunc(s.held, func(d *received) bool { return d.key != 0 })
+	return slices.ContainsFunc(s.Held, func(d *received) bool { return d.Key != 0 })
 }
 
 // leaderTerm returns the term of the coordinator's leader, or 0 if it has none.
@@ -77,8 +77,8 @@ func (p *pubsubLoad) firstSeekAfter(generation model.Generation) *pubsubSeek {
 // checkSeekWaited judges a delivery after a seek, while a subscriber holds one whose lease had lasted until the seek.
 func (p *pubsubLoad) checkSeekWaited(by *subscriber, d *received, holder *subscriber, old *received) {
 	w := p.run.World
-	seek := p.firstSeekAfter(old.generation)
-	if seek == nil || old.key == 0 || p.mayBeDeleted(old.at) {
+	seek := p.firstSeekAfter(old.Generation)
+	if seek == nil || old.Key == 0 || p.mayBeDeleted(old.At) {
 		return
 	}
 	// docs/reference/pubsub.md: "It resumes earlier if none is acked or nacked within the ack deadline (at most a
@@ -89,21 +89,8 @@ func (p *pubsubLoad) checkSeekWaited(by *subscriber, d *received, holder *subscr
 	hasSameLeader := seek.term != 0 && seek.term == p.leaderTerm() && seek.term == w.HighestTerms()[p.sub.Coordinator]
 	if hasSameLeader {
 		w.Violate(pubsubSeekWaits, "%s received %d@%d of generation %d while %s holds %d@%d of generation %d", by.name,
-			d.at.Partition, d.at.Offset, d.generation, holder.name, old.at.Partition, old.at.Offset, old.generation)
+			d.At.Partition, d.At.Offset, d.Generation, holder.name, old.At.Partition, old.At.Offset, old.Generation)
 	}
-}
-
-// byGeneration splits a batch, because a request names one generation.
-func byGeneration(deliveries []*received) (batches [][]*received) {
-	for _, d := range deliveries {
-		i := slices.IndexFunc(batches, func(batch []*received) bool { return batch[0].generation == d.generation })
-		if i < 0 {
-			i = len(batches)
-			batches = append(batches, nil)
-		}
-		batches[i] = append(batches[i], d)
-	}
-	return batches
 }
 
 // isFenced reports whether an ack has failed because of a seek.
@@ -112,6 +99,6 @@ func isFenced(result call.ClientResult, err *model.Error, d *received) bool {
 		return err.Reason == model.ReasonFenced
 	}
 	return slices.ContainsFunc(result.(*call.AckCallResult).Results, func(r call.AckResult) bool {
-		return r.Partition == d.at.Partition && r.Err != nil && r.Err.Reason == model.ReasonFenced
+		return r.Partition == d.At.Partition && r.Err != nil && r.Err.Reason == model.ReasonFenced
 	})
 }

@@ -2,12 +2,13 @@ package workload
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -20,10 +21,10 @@ const (
 	unaryPulls
 )
 
-// subscriber is a client library together with the listener's stream. It buffers what it receives, extends those
-// leases, handles each key's messages in order even after a nack, and sends its acks in batches, some of them late.
-// A stream's library sometimes stops reading, and the stream then extends the leases of what it has sent.
+// subscriber is a client library together with the listener's stream. It reconnects, freezes, and sends some requests
+// late or twice. A stream's library sometimes stops reading, and the stream then extends the leases of what it has sent.
 type subscriber struct {
+	clientlib.Subscriber[*received]
 	load  *pubsubLoad
 	world *world.World
 	rand  *random.Stream
@@ -35,27 +36,20 @@ type subscriber struct {
 	onePerKey bool
 
 	stream, sequence uint64
-	held             []*received // in order of arrival, until their handlers return
-	acks, nacks      []*received // for the next batch
-	settling         int         // acks and nacks without a result
+	settling         int // acks and nacks without a result
 	frozenUntil      time.Duration
 	readsFrom        time.Duration // until then, responses wait in the connection
 }
 
 // received is one delivery of a message.
 type received struct {
-	at          call.PartitionOffset
-	key         uint32
-	generation  model.Generation
-	delivery    uint64
+	clientlib.Message
 	member      model.MemberID
 	leasedUntil time.Duration // at least
 	stream      uint64
 	pulledFrom  time.Duration // the start of its pull's first try
 	extendedAt  time.Duration // when the library's first extension was confirmed; 0: never
-	unread      bool
-	running     bool
-	message     *subscribedMessage
+	record      *subscribedMessage
 	isHandled   bool // its ack or nack may have been sent
 	isConfirmed bool // its ack or nack was, with exactly-once delivery
 }
@@ -63,6 +57,8 @@ type received struct {
 func (p *pubsubLoad) startSubscriber(number int) {
 	name := fmt.Sprint("subscriber", number)
 	s := &subscriber{load: p, world: p.run.World, rand: p.run.World.Stream(name), name: name}
+	s.Subscription = p.sub.Ref()
+	s.Handlers = math.MaxInt
 	s.kind = random.Pick(s.rand, namedStream, namedStream, anonymousStream, unaryPulls)
 	s.limit = random.Pick[uint32](s.rand, 4, 16, 64)
 	s.onePerKey = s.kind == anonymousStream && p.exactlyOnce()
@@ -91,8 +87,8 @@ func (s *subscriber) sometimes(n int) bool { return !s.load.run.healed && s.rand
 
 // connect opens a stream at any node. The previous one's pending and unread responses are lost.
 func (s *subscriber) connect() {
-	s.held = slices.DeleteFunc(s.held, func(d *received) bool { return d.unread })
-	if s.kind == namedStream && len(s.held) > 0 {
+	s.Held = slices.DeleteFunc(s.Held, func(d *received) bool { return d.IsUnread })
+	if s.kind == namedStream && len(s.Held) > 0 {
 		s.world.Probe(probeSubscriberReconnects)
 	}
 	s.node = random.Pick(s.rand, s.world.Nodes...)
@@ -129,7 +125,7 @@ func (s *subscriber) pull(began time.Duration) {
 		return
 	}
 	q := s.request()
-	if s.kind == unaryPulls && len(s.held) >= int(q.MaxInFlight) {
+	if s.kind == unaryPulls && len(s.Held) >= int(q.MaxInFlight) {
 		s.world.Loop.After(50*time.Millisecond, func() { s.pull(s.world.Loop.Now) })
 		return
 	}
@@ -155,21 +151,12 @@ func (s *subscriber) pull(began time.Duration) {
 func leaseFrom(start time.Duration) time.Duration { return start + pubsubLease*9/10 }
 
 func (s *subscriber) receive(q *call.Pull, result *call.PullResult, began time.Duration) {
-	keyless := uint32(batch.KeyHash(nil) >> 32)
-	for _, r := range result.Ranges {
-		for _, view := range r.Batches {
-			for i, end := view.Span(r.From, r.To); i < end; i++ {
-				d := &received{at: call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)},
-					generation: result.Generation, delivery: result.Delivery, member: q.Member,
-					leasedUntil: leaseFrom(began), stream: s.stream, pulledFrom: began, unread: true}
-				if key, _ := view.Entry(i); s.load.sub.Settings.KeyOrdered && key != keyless {
-					d.key = key
-				}
-				s.load.checkReceived(s, d, q)
-				s.held = append(s.held, d)
-				s.sendLateAck(d.message)
-			}
-		}
+	for _, m := range clientlib.Messages(result, result.Ranges, s.load.sub.Settings.KeyOrdered) {
+		m.IsUnread = true
+		d := &received{Message: m, member: q.Member, leasedUntil: leaseFrom(began), stream: s.stream, pulledFrom: began}
+		s.load.checkReceived(s, d, q)
+		s.Held = append(s.Held, d)
+		s.sendLateAck(d.record)
 	}
 	s.read()
 }
@@ -179,8 +166,8 @@ func (s *subscriber) read() {
 	if s.world.Loop.Now < s.readsFrom {
 		return
 	}
-	for _, d := range s.held {
-		d.unread = false
+	for _, d := range s.Held {
+		d.IsUnread = false
 	}
 	s.startHandlers()
 	if s.kind != unaryPulls && s.sometimes(40) {
@@ -190,16 +177,8 @@ func (s *subscriber) read() {
 	}
 }
 
-// startHandlers runs the first buffered message of each key.
 func (s *subscriber) startHandlers() {
-	busy := map[uint32]bool{}
-	for _, d := range s.held {
-		if !d.unread && !d.running && !busy[d.key] {
-			d.running = true
-			s.world.Loop.After(s.handlerTime(), func() { s.handled(d) })
-		}
-		busy[d.key] = d.key != 0
-	}
+	s.StartHandlers(func(d *received) { s.world.Loop.After(s.handlerTime(), func() { s.handled(d) }) })
 }
 
 func (s *subscriber) handlerTime() time.Duration {
@@ -213,34 +192,32 @@ func (s *subscriber) handlerTime() time.Duration {
 }
 
 func (s *subscriber) handled(d *received) {
-	s.held = slices.DeleteFunc(s.held, func(other *received) bool { return other == d })
 	d.isHandled = true
 	s.settling++
-	if s.sometimes(6) {
-		s.nacks = append(s.nacks, d)
-	} else {
+	hasSucceeded := !s.sometimes(6)
+	if hasSucceeded {
 		s.load.noteSuccess(d)
-		s.acks = append(s.acks, d)
 	}
+	s.Finish(d, hasSucceeded)
 	s.startHandlers()
 }
 
 func (s *subscriber) flush() {
-	acks, nacks, delay := s.acks, s.nacks, time.Duration(0)
-	s.acks, s.nacks = nil, nil
+	acks, nacks := s.TakeBatch()
+	var delay time.Duration
 	if s.sometimes(5) { // the request is delayed, or repeated after a backoff
 		delay = s.rand.Between(0, 2*pubsubLease)
 	}
-	for _, batch := range byGeneration(acks) {
+	for _, batch := range clientlib.ByGeneration(acks) {
 		s.world.Loop.After(delay, func() { s.ack(batch) })
 	}
-	for _, batch := range byGeneration(nacks) {
+	for _, batch := range clientlib.ByGeneration(nacks) {
 		s.changeLeases(batch, 0, func(bool) { s.settling -= len(batch) })
 		if s.sometimes(3) { // the request is repeated
 			s.changeLeasesLate(batch, 0)
 		}
 	}
-	for _, batch := range byGeneration(slices.Concat(acks, nacks)) {
+	for _, batch := range clientlib.ByGeneration(slices.Concat(acks, nacks)) {
 		if s.sometimes(4) { // the library had collected these for an extension before their handlers returned
 			s.changeLeasesLate(batch, pubsubLease)
 		}
@@ -248,15 +225,6 @@ func (s *subscriber) flush() {
 	if s.sometimes(200) {
 		s.frozenUntil = s.world.Loop.Now + 2*pubsubLease
 	}
-}
-
-// naming returns the part of a request that names deliveries. They must have one generation.
-func (s *subscriber) naming(deliveries []*received) call.ExtendLease {
-	q := call.ExtendLease{Subscription: s.load.sub.Ref(), Member: "pubsub", Generation: deliveries[0].generation}
-	for _, d := range deliveries {
-		q.Offsets, q.Deliveries = append(q.Offsets, d.at), append(q.Deliveries, d.delivery)
-	}
-	return q
 }
 
 // call sends a unary request, which any node may get.
@@ -270,15 +238,13 @@ func (s *subscriber) call(q call.Client, done world.Answer) {
 
 // ack repeats a request until each message has a final result, if the subscription confirms acks.
 func (s *subscriber) ack(deliveries []*received) {
-	named := s.naming(deliveries)
-	q := &call.Ack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
-		Offsets: named.Offsets, Deliveries: named.Deliveries}
+	q := s.Ack(deliveries)
 	if s.sometimes(2) { // a try that the client has given up arrives after its retry
 		s.world.Loop.After(s.rand.Between(0, pubsubLease/2), func() { s.call(q, func(call.ClientResult, *model.Error) {}) })
 	}
 	if s.sometimes(2) {
 		for _, d := range deliveries {
-			d.message.lateAck = q
+			d.record.lateAck = q
 		}
 	}
 	s.call(q, func(result call.ClientResult, err *model.Error) {
@@ -314,7 +280,7 @@ func (s *subscriber) sendLateAck(m *subscribedMessage) {
 func refusalOf(result call.ClientResult, d *received) call.Refusal {
 	if acked, ok := result.(*call.AckCallResult); ok && acked != nil {
 		for _, r := range acked.Refused {
-			if r.PartitionOffset == d.at && r.Delivery == d.delivery {
+			if r.PartitionOffset == d.At && r.Delivery == d.Delivery {
 				return r.Why
 			}
 		}
@@ -323,8 +289,8 @@ func refusalOf(result call.ClientResult, d *received) call.Refusal {
 }
 
 func (s *subscriber) extend() {
-	read := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return d.unread })
-	for _, batch := range byGeneration(read) {
+	read := slices.DeleteFunc(slices.Clone(s.Held), func(d *received) bool { return d.IsUnread })
+	for _, batch := range clientlib.ByGeneration(read) {
 		noteExtension := s.noteExtension(batch)
 		s.changeLeases(batch, pubsubLease, func(ok bool) {
 			noteExtension(ok)
@@ -345,22 +311,22 @@ func (d *received) countsToward(later *received) bool {
 }
 
 func (s *subscriber) extendUnread() {
-	unread := slices.DeleteFunc(slices.Clone(s.held), func(d *received) bool { return !d.unread })
+	unread := slices.DeleteFunc(slices.Clone(s.Held), func(d *received) bool { return !d.IsUnread })
 	if len(unread) == 0 {
 		return
 	}
 	s.world.Probe(probeUnreadExtended)
 	q := &call.ExtendUnread{Subscription: s.load.sub.Ref(), Member: s.request().Member,
-		Deliveries: slices.Compact(s.naming(unread).Deliveries), Extension: pubsubLease}
+		Deliveries: slices.Compact(s.Extend(unread, 0).Deliveries), Extension: pubsubLease}
 	done := s.noteExtension(unread)
 	s.call(q, func(_ call.ClientResult, err *model.Error) { done(err == nil && s.isWorking(q.Member)) })
 }
 
 // isWorking reports whether a member must hold a message that the library has read. Its unread ones are renewed then.
 func (s *subscriber) isWorking(member model.MemberID) bool {
-	return slices.ContainsFunc(s.held, func(d *received) bool {
-		isLeased := d.leasedUntil > s.world.Loop.Now && s.load.mustBeLeased(d) && !s.load.mayBeDeleted(d.at)
-		return !d.unread && d.member == member && isLeased && len(s.load.seeks) == 0
+	return slices.ContainsFunc(s.Held, func(d *received) bool {
+		isLeased := d.leasedUntil > s.world.Loop.Now && s.load.mustBeLeased(d) && !s.load.mayBeDeleted(d.At)
+		return !d.IsUnread && d.member == member && isLeased && len(s.load.seeks) == 0
 	})
 }
 
@@ -378,16 +344,13 @@ func (s *subscriber) noteExtension(deliveries []*received) func(ok bool) {
 
 // changeLeases extends leases, or nacks them if by is 0, with the listener's calls.
 func (s *subscriber) changeLeases(deliveries []*received, by time.Duration, done func(ok bool)) {
-	named := s.naming(deliveries)
-	named.Extension = by
-	if s.load.exactlyOnce() {
-		s.changeLeasesExactlyOnce((*call.ChangeLeases)(&named), deliveries, done)
-		return
+	report := func(_ call.ClientResult, err *model.Error) { done(err == nil) }
+	switch {
+	case s.load.exactlyOnce():
+		s.changeLeasesExactlyOnce((*call.ChangeLeases)(s.Extend(deliveries, by)), deliveries, done)
+	case by == 0:
+		s.call(s.Nack(deliveries), report)
+	default:
+		s.call(s.Extend(deliveries, by), report)
 	}
-	var q call.Client = &named
-	if by == 0 {
-		q = &call.Nack{Subscription: named.Subscription, Member: named.Member, Generation: named.Generation,
-			Offsets: named.Offsets, Deliveries: named.Deliveries}
-	}
-	s.call(q, func(_ call.ClientResult, err *model.Error) { done(err == nil) })
 }

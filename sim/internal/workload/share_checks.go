@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/diagnosis"
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
@@ -30,11 +30,7 @@ const (
 
 // shareDelivery is one delivery of a record to a share session.
 type shareDelivery struct {
-	at         call.PartitionOffset
-	key        uint32 // 0: it is not ordered
-	generation model.Generation
-	delivery   uint64
-	count      uint32
+	clientlib.Message
 
 	lockedUntil time.Duration // at least; 0 once its consumer may have ended the lock
 	verdict     sharegroup.AckType
@@ -88,9 +84,16 @@ func (c *shareChecker) receive(q *call.Pull, result *call.PullResult, began time
 		if !q.Scope.Has(acquired.Partition) {
 			c.violate(shareAcquiresOnly, "a pull of %v returned partition %d", q.Scope.Partitions, acquired.Partition)
 		}
-		for _, r := range acquired.Ranges {
-			records = append(records, c.recordsOf(r)...)
-		}
+	}
+	for _, m := range clientlib.ShareRecords(result, c.group.kind == config.ShareKeyOrdered) {
+		records = append(records, &shareDelivery{Message: m})
+	}
+	offsets := 0
+	for _, r := range result.Ranges {
+		offsets += int(r.To - r.From)
+	}
+	if len(records) != offsets { // a client would report the others as gaps
+		c.violate(shareAcquiresOnly, "%d acquired offsets have %d records", offsets, len(records))
 	}
 	if len(records) > int(q.MaxMessages) {
 		c.violate(shareAcquiresOnly, "a pull of %d records returned %d", q.MaxMessages, len(records))
@@ -98,46 +101,26 @@ func (c *shareChecker) receive(q *call.Pull, result *call.PullResult, began time
 	now := c.group.run.World.Loop.Now
 	c.locked = slices.DeleteFunc(c.locked, func(d *shareDelivery) bool { return d.lockedUntil <= now })
 	for _, d := range records {
-		d.generation, d.delivery = result.Generation, result.Delivery
 		d.lockedUntil = lockFrom(began, q.Detached.Lease)
 		c.checkHolders(d)
-		if c.records[d.at] == nil {
-			c.order = append(c.order, d.at)
+		if c.records[d.At] == nil {
+			c.order = append(c.order, d.At)
 		}
-		c.records[d.at], c.locked = append(c.records[d.at], d), append(c.locked, d)
-		c.received[d.delivery] = true
-		c.checkAccepts(d.at)
-	}
-	return records
-}
-
-func (c *shareChecker) recordsOf(r call.PulledRange) (records []*shareDelivery) {
-	keyless := uint32(batch.KeyHash(nil) >> 32)
-	for _, view := range r.Batches {
-		for i, end := view.Span(r.From, r.To); i < end; i++ {
-			at := call.PartitionOffset{Partition: r.Partition, Offset: view.Base() + model.Offset(i)}
-			d := &shareDelivery{at: at, count: r.Attempt}
-			if key, _ := view.Entry(i); c.group.kind == config.ShareKeyOrdered && key != keyless {
-				d.key = key
-			}
-			records = append(records, d)
-		}
-	}
-	if len(records) != int(r.To-r.From) { // a client would report the others as gaps
-		c.violate(shareAcquiresOnly, "the acquired offsets [%d, %d) of partition %d have %d records", r.From, r.To,
-			r.Partition, len(records))
+		c.records[d.At], c.locked = append(c.records[d.At], d), append(c.locked, d)
+		c.received[d.Delivery] = true
+		c.checkAccepts(d.At)
 	}
 	return records
 }
 
 func (c *shareChecker) checkHolders(d *shareDelivery) {
 	for _, other := range c.locked {
-		if other.generation != d.generation || other.delivery > d.delivery || other.at.Partition != d.at.Partition {
+		if other.Generation != d.Generation || other.Delivery > d.Delivery || other.At.Partition != d.At.Partition {
 			continue
 		}
-		if other.at == d.at || (d.key != 0 && other.key == d.key && !c.mayHaveLateAck(other)) {
-			c.violate(shareOneHolder, "delivery %d has %d@%d while delivery %d holds offset %d", d.delivery,
-				d.at.Partition, d.at.Offset, other.delivery, other.at.Offset)
+		if other.At == d.At || (d.Key != 0 && other.Key == d.Key && !c.mayHaveLateAck(other)) {
+			c.violate(shareOneHolder, "delivery %d has %d@%d while delivery %d holds offset %d", d.Delivery,
+				d.At.Partition, d.At.Offset, other.Delivery, other.At.Offset)
 		}
 	}
 }
@@ -145,7 +128,7 @@ func (c *shareChecker) checkHolders(d *shareDelivery) {
 // mayHaveLateAck reports whether a native worker that once had a held record can have acked it without a delivery ID.
 func (c *shareChecker) mayHaveLateAck(held *shareDelivery) bool {
 	r := c.group.run
-	wasUnguarded := r.unguarded[message{c.group.sub.Ref(), held.at.Partition, held.at.Offset}]
+	wasUnguarded := r.unguarded[message{c.group.sub.Ref(), held.At.Partition, held.At.Offset}]
 	return r.World.Excused(world.MemberWithoutHandover, wasUnguarded)
 }
 
@@ -156,7 +139,7 @@ func (c *shareChecker) confirm(d *shareDelivery, sent, lock time.Duration) {
 		c.group.run.probe(probeShareAccepted)
 		d.isAccepted = true
 		c.accepted++
-		c.checkAccepts(d.at)
+		c.checkAccepts(d.At)
 	case sharegroup.Gap:
 		d.wasUnsent = true
 	case sharegroup.Renew:
@@ -169,9 +152,9 @@ func (c *shareChecker) confirm(d *shareDelivery, sent, lock time.Duration) {
 func (c *shareChecker) checkAccepts(at call.PartitionOffset) {
 	for _, a := range c.records[at] {
 		for _, b := range c.records[at] {
-			if a.isAccepted && b.generation == a.generation && b.delivery > a.delivery {
+			if a.isAccepted && b.Generation == a.Generation && b.Delivery > a.Delivery {
 				c.violate(shareAcceptIsFinal, "%d@%d has delivery %d after the confirmed accept of delivery %d",
-					at.Partition, at.Offset, b.delivery, a.delivery)
+					at.Partition, at.Offset, b.Delivery, a.Delivery)
 			}
 		}
 	}
@@ -182,22 +165,22 @@ func (c *shareChecker) checkAccepts(at call.PartitionOffset) {
 func (c *shareChecker) checkDeliveryCounts() {
 	for _, at := range c.order {
 		deliveries := c.records[at]
-		slices.SortFunc(deliveries, func(a, b *shareDelivery) int { return cmp.Compare(a.delivery, b.delivery) })
+		slices.SortFunc(deliveries, func(a, b *shareDelivery) int { return cmp.Compare(a.Delivery, b.Delivery) })
 		previous := &shareDelivery{}
 		for _, d := range deliveries {
-			most := previous.count + 1
+			most := previous.Attempt + 1
 			if previous.wasUnsent {
 				most--
 			}
-			for number := previous.delivery + 1; number < d.delivery && most < d.count; number++ {
+			for number := previous.Delivery + 1; number < d.Delivery && most < d.Attempt; number++ {
 				if !c.received[number] {
 					most++
 				}
 			}
 			// A seek can keep or reset the count.
-			if d.count > max(most, 1) {
+			if d.Attempt > max(most, 1) {
 				c.violate(shareCounts, "%d@%d has count %d in delivery %d, after count %d in delivery %d (a gap: %t)",
-					at.Partition, at.Offset, d.count, d.delivery, previous.count, previous.delivery, previous.wasUnsent)
+					at.Partition, at.Offset, d.Attempt, d.Delivery, previous.Attempt, previous.Delivery, previous.wasUnsent)
 			}
 			previous = d
 		}

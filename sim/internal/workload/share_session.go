@@ -9,7 +9,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 // shareSessionLoop is a client's fetch loop at one node, together with the listener's share session. It fetches again
@@ -96,7 +98,7 @@ func (s *shareSessionLoop) acquire(q *call.Pull, result *call.PullResult, began 
 		s.consumer.Acquire(result, s.now())
 		s.held = append(s.held, records...)
 		for _, d := range records {
-			s.latest[d.at] = d
+			s.latest[d.At] = d
 		}
 		work := s.workTime()
 		s.later(work, func() { s.handle(records) })
@@ -139,15 +141,15 @@ func (s *shareSessionLoop) giveBack(nack *call.Nack, records []*shareDelivery) {
 	}
 	s.Ask(nack, shareTimeout, func(_ call.ClientResult, err *model.Error) {
 		for _, d := range records {
-			at := slices.Index(nack.Offsets, d.at)
-			d.wasUnsent = err == nil && nack.Unsent && at >= 0 && nack.Deliveries[at] == d.delivery
+			at := slices.Index(nack.Offsets, d.At)
+			d.wasUnsent = err == nil && nack.Unsent && at >= 0 && nack.Deliveries[at] == d.Delivery
 		}
 	})
 }
 
 // verdict is what the handler does with a record. Some records always fail.
 func (s *shareSessionLoop) verdict(d *shareDelivery) sharegroup.AckType {
-	isPoison := d.at.Offset%11 == 7
+	isPoison := d.At.Offset%11 == 7
 	switch {
 	case s.run.healed:
 		return sharegroup.Accept
@@ -168,7 +170,7 @@ func (s *shareSessionLoop) handle(records []*shareDelivery) {
 			continue
 		}
 		// An acknowledgement names only the offset, so it would settle a later delivery to the same session.
-		isReplaced := s.latest[d.at] != d
+		isReplaced := s.latest[d.At] != d
 		if d.verdict = s.verdict(d); isReplaced || d.verdict != sharegroup.Renew {
 			s.held = slices.Delete(s.held, at, at+1)
 			d.end()
@@ -182,30 +184,14 @@ func (s *shareSessionLoop) handle(records []*shareDelivery) {
 	}
 }
 
-// batchesOf returns the acknowledgements of records that ascend.
-func batchesOf(records []*shareDelivery) (acks []sharegroup.PartitionAcks) {
-	for _, d := range records {
-		if len(acks) == 0 || acks[len(acks)-1].Partition != d.at.Partition {
-			acks = append(acks, sharegroup.PartitionAcks{Partition: d.at.Partition})
-		}
-		p, offset := &acks[len(acks)-1], int64(d.at.Offset)
-		if len(p.Batches) == 0 || p.Batches[len(p.Batches)-1].Last+1 != offset {
-			p.Batches = append(p.Batches, sharegroup.Batch{First: offset})
-		}
-		b := &p.Batches[len(p.Batches)-1]
-		b.Last, b.Types = offset, append(b.Types, d.verdict)
-	}
-	return acks
-}
-
 func (s *shareSessionLoop) acknowledge(records []*shareDelivery) {
 	sent, lock := s.run.World.Loop.Now, s.consumer.LockDuration()
-	pending := s.consumer.Acknowledge(batchesOf(records), s.now())
+	acks := clientlib.ShareAcks(records, func(d *shareDelivery) sharegroup.AckType { return d.verdict })
+	pending := s.consumer.Acknowledge(acks, s.now())
 	finish := func() {
-		pending.Finish()
 		var renewed []*shareDelivery
 		for _, d := range records {
-			if err := pending.Err(d.at.Partition); err == nil {
+			if err := pending.Err(d.At.Partition); err == nil {
 				s.group.checks.confirm(d, sent, lock)
 			} else if d.verdict == sharegroup.Accept && err.Code == kafka.InvalidRecordState {
 				s.run.probe("share accept refused")
@@ -218,22 +204,11 @@ func (s *shareSessionLoop) acknowledge(records []*shareDelivery) {
 			s.later(s.rand.Between(0, lock), func() { s.handle(renewed) })
 		}
 	}
-	open := len(pending.Calls)
-	if open == 0 {
-		finish()
-	}
 	var delay time.Duration
 	if s.sometimes(10) { // the node is slow
 		delay = s.rand.Between(0, 2*lock)
 	}
-	for i, q := range pending.Calls {
-		s.later(delay, func() {
-			s.Ask(q, shareTimeout, func(result call.ClientResult, err *model.Error) {
-				pending.Record(i, result, err)
-				if open--; open == 0 {
-					finish()
-				}
-			})
-		})
-	}
+	clientlib.CompleteAcks(pending, func(q call.Client, done world.Answer) {
+		s.later(delay, func() { s.Ask(q, shareTimeout, done) })
+	}, finish)
 }

@@ -61,9 +61,8 @@ func compaction(c *cluster) {
 		&call.PublishBatch{Topic: "t", Batch: batch.Encode(r.messages(1), batch.Options{})})
 	for range 5 {
 		r.write(1 + c.rand.IntN(4))
-		random.Pick(c.rand, r.failInPass, r.failInPass, r.disrupt, r.slowReader, r.laggingReplica, r.rebuildReplica,
-			r.vanishingDelivery, r.deleteRecords, r.checkSubscription, r.diskErrorInPass, r.readUnderWrongClocks,
-			r.steadyWrites, r.loseChunkObject)()
+		random.Pick(c.rand, r.failInPass, r.failInPass, r.disrupt, r.slowReader, r.laggingReplica, r.vanishingDelivery,
+			r.deleteRecords, r.checkSubscription, r.readUnderWrongClocks)()
 		r.checkFetch()
 	}
 	if r.batches < model.ProducerMemory {

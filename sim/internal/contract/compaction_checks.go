@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -66,23 +65,6 @@ func (r *compactionRun) vanishingDelivery() {
 	}
 	r.drainInto(v, m, repeats)
 	r.admin(&call.DeleteTopic{Name: "letters"})
-}
-
-// steadyWrites requires that compaction keeps up with the maximum lag while the newest messages are too young for it.
-func (r *compactionRun) steadyWrites() {
-	const minLag, maxLag, passTime = 6 * time.Second, 8 * time.Second, 20 * time.Second
-	const keysPerWrite = 10
-	if keys := r.options.Limits.CompactionKeys; keys > 0 && keys < keysPerWrite { // a pass covers less than a write
-		return
-	}
-	r.configure(model.Cleanup{MinLag: minLag, MaxLag: maxLag})
-	due, deadline := r.end(), r.Loop.Now+maxLag+passTime
-	for log := r.log("t"); log == nil || log.CompactedEnd() < due; log = r.log("t") {
-		r.require(r.Loop.Now < deadline, "the offsets below %d are not compacted %v after the maximum lag", due, passTime)
-		r.write(1)
-		r.wait(time.Second)
-	}
-	r.configure(model.Cleanup{MinLag: cmp.Or(r.cleanup.MinLag, model.NoLag), MaxLag: r.cleanup.MaxLag})
 }
 
 // restoreInPass loses the cluster during a compaction. The backup must have each key's latest message

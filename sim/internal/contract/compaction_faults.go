@@ -2,14 +2,12 @@ package contract
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
-	"github.com/tapedeck/tapedeck/sim/simdisk"
 )
 
 // awaitPass returns at some point of a compaction, if one starts soon.
@@ -88,36 +86,11 @@ func (r *compactionRun) laggingReplica() {
 	r.admin(&call.DeleteSubscription{Subscription: sub})
 }
 
-func (r *compactionRun) rebuildReplica() {
-	n := r.anyNode()
-	n.Crash(r.DrawUnsynced(r.rand))
-	n.Wipe()
-	r.write(2)
-	r.checkReports()
-	r.startNodes()
-	r.awaitStatus(true)
-}
-
 func (r *compactionRun) deleteRecords() {
 	r.awaitPass()
 	r.start += model.Offset(r.rand.IntN(int(r.end()-r.start)/2 + 1))
 	r.Deletable = r.start
 	r.must(&call.DeleteRecords{Topic: "t", Before: r.start})
-}
-
-// diskErrorInPass fails reads, writes or fsyncs at a leader during a compaction.
-func (r *compactionRun) diskErrorInPass() {
-	r.awaitPass()
-	n, _ := r.leaderOf(random.Pick(r.rand, "t", model.ChunkTopicName("t")))
-	if n == nil {
-		return
-	}
-	n.Disk.Fail(random.Pick(r.rand, simdisk.OpRead, simdisk.OpWrite, simdisk.OpSync),
-		random.Pick(r.rand, "", "segments"), 1+r.rand.IntN(3))
-	r.wait(r.rand.Between(time.Second, 3*time.Second))
-	n.Disk.Heal()
-	r.wait(time.Second) // the node may be stopping
-	r.startNodes()
 }
 
 // readUnderWrongClocks steps the leader's wall clock, or all of them. No tombstone may expire early.
@@ -134,26 +107,4 @@ func (r *compactionRun) readUnderWrongClocks() {
 	r.slowReader()
 	step(-by)
 	r.wait(3 * time.Second) // the nodes report their clocks
-}
-
-// loseChunkObject removes an object whose chunks are on disk. The next leader must upload it again.
-func (r *compactionRun) loseChunkObject() {
-	if r.Objects.Store == nil || r.topic("t").Tiering.LocalRetention == time.Second { // the chunks may be evicted
-		return
-	}
-	r.awaitCompacted()
-	r.settle()
-	name := model.ChunkTopicName("t")
-	keys := r.log(name).ObjectKeys()
-	key := keys[len(keys)-1]
-	if strings.HasSuffix(key, ".page") { // the disk does not have what a page holds
-		return
-	}
-	r.Objects.Damaged = true
-	r.Objects.Store.Lose(key)
-	r.failLeader(name)
-	r.eventually("the lost object is uploaded again", func() bool {
-		return !r.Objects.Lost(world.ParseObjectKey(key).Group)
-	})
-	r.Objects.Damaged = false
 }

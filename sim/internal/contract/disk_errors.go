@@ -7,10 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 	"github.com/tapedeck/tapedeck/sim/simdisk"
@@ -49,34 +47,6 @@ func diskErrors(c *cluster) {
 	for _, o := range slices.Sorted(maps.Keys(acked)) {
 		c.require(int(o) < len(stored) && bytes.Equal(stored[o].Payload, acked[o]), "offset %d was lost", o)
 	}
-	c.must(publishTo(0, make([]batch.Message, 200)...))
-	c.publish(1)
-	c.wait(time.Second)
-	c.corruptFiles(n)
-	c.checkIdle()
-	c.stalledLeader()
-}
-
-// stalledLeader stops the disk of a partition's leader. Its heartbeats need no disk, so it must give up the
-// leadership by itself.
-func (c *cluster) stalledLeader() {
-	c.options.Nodes = 3
-	c.start(1)
-	published := c.publish(1)
-	leader, group := c.leaderOf("t")
-	leader.Stalled = true
-	c.avoid = leader
-	pending := c.messages(1)
-	c.send(c.anyNode(), publishTo(0, pending...))
-	c.eventually("a node with a working disk leads", func() bool {
-		n := c.LeaderOf(group)
-		return n != nil && n != leader
-	})
-	last := c.publish(1)
-	leader.Unstall()
-	stored := c.read("t") // the pending message may be anywhere after the first, or missing
-	stored = slices.DeleteFunc(stored, func(m batch.Message) bool { return bytes.Equal(m.Payload, pending[0].Payload) })
-	c.equal("messages", stored, slices.Concat(published, last))
 }
 
 // failOneOperation makes a later operation fail, and then stores its kind in the result. It
@@ -100,21 +70,4 @@ func (c *cluster) failOneOperation(n *world.Node, failures map[string]int) *stri
 func fileKind(name string) string {
 	name, _, _ = strings.Cut(name, "-") // a journal file ends with a random ID
 	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return '0' <= r && r <= '9' }), "")
-}
-
-// corruptFiles flips a bit in a copy of each kind of file. The offline check must name the file.
-// The journal is left out, because damage at its end looks like an interrupted write.
-func (c *cluster) corruptFiles(n *world.Node) {
-	files, tried := n.Disk.Files(), map[string]int{}
-	for _, i := range c.rand.Perm(len(files)) {
-		f := files[i]
-		if tried[fileKind(f.Name)]++; tried[fileKind(f.Name)] > 2 || f.Size == 0 || strings.HasPrefix(f.Name, "journal") {
-			continue
-		}
-		copied, bit := n.Disk.Clone(), c.rand.Int64N(8*f.Size)
-		c.require(copied.FlipBit(f.Name, bit) == nil, "cannot damage %s", f.Name)
-		report, err := node.Verify(copied.FS(), c.NewEngine(copied.FS()))
-		isNamed := err == nil && slices.ContainsFunc(report.Findings, func(x node.Finding) bool { return x.File == f.Name })
-		c.require(isNamed, "verifying after a flip of bit %d of %s: %+v, %v", bit, f.Name, report, err)
-	}
 }

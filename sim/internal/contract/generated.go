@@ -1,11 +1,13 @@
 package contract
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/core/wire"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/refmodel"
@@ -13,8 +15,8 @@ import (
 )
 
 // generatedUnderFaults sends generated requests where the model cannot follow: they overlap freely,
-// faults hit them in the middle, and the cluster may be in an upgrade. The invariants and audits
-// must hold, and no request may end in an internal error.
+// faults hit them in the middle, and the cluster may be in an upgrade, overloaded or sent malformed packets. The
+// invariants and audits must hold, and no request may end in an internal error.
 func generatedUnderFaults(c *cluster) {
 	const steps = 200
 	from := random.Pick(c.rand, compat.Floor, compat.Latest())
@@ -22,7 +24,14 @@ func generatedUnderFaults(c *cluster) {
 	// No exact response is expected, so the seed's remaining settings apply too.
 	seed := &c.parent.Opts
 	c.options.Limits, c.options.Choices = seed.Limits, seed.Choices
+	extras := c.parent.Stream("generated extras")
+	if extras.IntN(3) == 0 {
+		c.lowerOneLimit(extras)
+	}
 	c.create()
+	if extras.IntN(4) == 0 {
+		c.addMalformedPackets(extras)
+	}
 	c.startNodes()
 	g := refmodel.NewGenerator(c.rand, c.anyMode(), world.Compress)
 	for created := false; !created; { // the drawn limits can refuse a request
@@ -66,4 +75,37 @@ func generatedUnderFaults(c *cluster) {
 	c.wait(3 * time.Second)
 	c.settle()
 	c.must(admin(&call.CreateTopic{Name: refmodel.DeadLetterTopic}))
+}
+
+// lowerOneLimit makes the generated requests an overload.
+func (c *cluster) lowerOneLimit(s *random.Stream) {
+	l := &c.options.Limits
+	switch s.IntN(3) {
+	case 0:
+		l.Requests = 2 + s.IntN(3)
+	case 1:
+		l.Waiting = 1 + s.IntN(3)
+	default:
+		l.MaxMembers = 1
+	}
+}
+
+// addMalformedPackets precedes every packet with a copy that has a valid checksum, but is truncated, has an unknown
+// item or format, or comes from an invalid sender.
+func (c *cluster) addMalformedPackets(s *random.Stream) {
+	const unknown = 0x7f
+	c.Intercept(func(from model.NodeID, packet []byte) (model.NodeID, []byte) {
+		body, _ := wire.Unseal(slices.Clone(packet))
+		switch s.IntN(8) {
+		case 0:
+			body[0] = unknown
+		case 1:
+			body = append(body, unknown)
+		case 2:
+			from = "Invalid Name"
+		default:
+			body = body[:s.IntN(len(body))]
+		}
+		return from, (&wire.Codec{Buf: body}).Sealed().Join()
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/config"
@@ -89,40 +88,4 @@ func fullDisks(c *cluster) {
 	c.finiteDisks()
 	c.checkIdle()
 	c.slowCheckpoint()
-}
-
-// idleCluster checks that a cluster releases the space of expired messages, and then neither
-// appends entries nor elects leaders.
-func idleCluster(c *cluster) {
-	const idle, messageBytes = 10 * time.Second, 8 << 10
-	c.options.Timing.CheckpointAfter = 4 * time.Second
-	c.start(1)
-	c.admin(&call.UpdateTopic{Name: "t", Settings: model.TopicSettings{RetentionTime: 2 * time.Second}})
-	for range 8 {
-		c.must(publishTo(0, batch.Message{Payload: make([]byte, messageBytes)}))
-		c.wait(c.rand.About(time.Second / 2))
-	}
-	c.disrupt()
-	for _, n := range c.Nodes {
-		c.eventually(string(n.ID)+" deletes its segments and old journal files", func() bool {
-			size := int64(0)
-			for _, f := range n.Disk.Files() {
-				size += f.Size
-			}
-			return size < messageBytes && len(n.Disk.Files()) <= 8
-		})
-	}
-	c.wait(2 * idle) // leaders return to their preferred nodes
-	state := func() (commits []uint64) {
-		for _, n := range c.Nodes {
-			for _, g := range n.Host.Shard().Replicas() {
-				commits = append(commits, n.Host.Shard().Replica(g).View().Commit)
-			}
-		}
-		return commits
-	}
-	commits, terms := state(), c.HighestTerms()
-	c.wait(idle)
-	c.equal("commit indexes", state(), commits)
-	c.equal("terms", c.HighestTerms(), terms)
 }

@@ -232,35 +232,3 @@ func (p *faultyPeer) invalidSnapshots(v *replica.View, term uint64) (all []*pb.M
 	}
 	return all
 }
-
-// malformedPackets precedes every packet with a copy that has a valid checksum, but is
-// truncated, has an unknown item or format, or comes from an invalid sender.
-func malformedPackets(c *cluster) {
-	const unknown = 0x7f
-	c.create()
-	c.Intercept(func(from model.NodeID, packet []byte) (model.NodeID, []byte) {
-		body, _ := wire.Unseal(slices.Clone(packet))
-		switch c.rand.IntN(8) {
-		case 0:
-			body[0] = unknown
-		case 1:
-			body = append(body, unknown)
-		case 2:
-			from = "Invalid Name"
-		default:
-			body = body[:c.rand.IntN(len(body))]
-		}
-		return from, (&wire.Codec{Buf: body}).Sealed().Join()
-	})
-	c.startNodes()
-	c.admin(&call.CreateTopic{Name: "t"})
-	c.subscribe("s", settings{Mode: c.anyMode()})
-	c.disrupt()
-	var published []batch.Message
-	for range 20 {
-		published = append(published, c.publish(1)...)
-	}
-	c.equal("messages", c.read("t"), published)
-	c.equal("deliveries", c.member(sub).drain(), span(0, len(published)))
-	c.eventually("newer packets are counted", func() bool { return c.anyNode().Host.Shard().Load().PacketsTooNew > 0 })
-}

@@ -116,8 +116,6 @@ func (w *shareWorker) send(q call.Client, done world.Answer) {
 	})
 }
 
-func ignoreOutcome(call.ClientResult, *model.Error) {}
-
 func (w *shareWorker) fetch(s *brokerSession) {
 	r := w.run
 	partitions := r.ledBy(s.broker)
@@ -135,7 +133,7 @@ func (w *shareWorker) fetch(s *brokerSession) {
 				w.step()
 			})
 		case s.isClosed:
-			w.send(sharegroup.Withdraw(q, pulled), ignoreOutcome)
+			w.send(sharegroup.Withdraw(q, pulled), ignoreResponse)
 		default:
 			s.isFetching = false
 			w.receive(s, pulled)
@@ -216,7 +214,7 @@ func (w *shareWorker) endSession(broker int, end sharegroup.End) {
 		}
 	}
 	for _, nack := range s.Close(w.run.now(), end) {
-		w.send(nack, ignoreOutcome)
+		w.send(nack, ignoreResponse)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
-	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/node"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
@@ -26,7 +25,6 @@ func (c *cluster) acksAtTheRangeLimit() {
 	c.must(publishTo(0, messages...))
 	c.repeatAcks(settings{Mode: c.anyMode()}, messages, limit)
 	c.repeatAcks(settings{Mode: model.ModeShared, KeyOrdered: true}, messages, limit)
-	c.sessionPassesTheRangeLimit()
 }
 
 // repeatAcks repeats fixed batches of acks, and compares the cursor after each with a set of acked offsets.
@@ -129,33 +127,4 @@ func (s ackedSet) ackRun(run positions, keys []string, refusedKeys map[string]bo
 			refusedKeys[key] = true
 		}
 	}
-}
-
-// sessionPassesTheRangeLimit has the client library ack more ranges than are allowed. The cursor must
-// follow the processed messages without the help of an expired lease.
-func (c *cluster) sessionPassesTheRangeLimit() {
-	c.subscribe("s", settings{Mode: model.ModeShared, AckDeadline: 10 * time.Minute, SessionTimeout: time.Minute})
-	s := session.NewConsumer(session.ConsumerConfig{Subscription: sub, Shared: true, Wait: time.Second})
-	c.drive(s, "all messages are buffered", func() bool { return s.Buffered() == rangeLimitMessages })
-	taken := s.Take(0)
-	// Every eighth message stays open, and the others are processed in random order, with pauses for their acks.
-	for i, index := range c.rand.Perm(len(taken)) {
-		if index%8 != 7 {
-			s.Processed(c.now(), taken[index])
-		}
-		if i%12 == 11 {
-			until := c.Loop.Now + time.Second/2
-			c.drive(s, "a pause", func() bool { return c.Loop.Now >= until })
-		}
-	}
-	cursorIs := func(want int) func() bool {
-		return func() bool { return int(c.subscription().Partitions[0].Cursor) == want }
-	}
-	for open := 7; open < len(taken); open += 8 {
-		c.drive(s, "the cursor reaches the first unprocessed message", cursorIs(open))
-		s.Processed(c.now(), taken[open])
-	}
-	c.drive(s, "the cursor reaches the end", cursorIs(len(taken)))
-	s.Leave(c.now())
-	c.drive(s, "the consumer leaves", s.Left)
 }

@@ -74,14 +74,6 @@ func (d *disaster) cutOffSurvivors() {
 	}
 }
 
-func (d *disaster) isolate(n *world.Node) {
-	for _, other := range d.Nodes {
-		if other != n {
-			d.Net.CutBoth(n.ID, other.ID)
-		}
-	}
-}
-
 // cutOneLink leaves the survivors current in some groups and behind in others, while a topic is compacted.
 func (d *disaster) cutOneLink() {
 	d.awaitCompaction()
@@ -111,7 +103,7 @@ func (d *disaster) deposeSurvivor() {
 		survivor = leader
 	}
 	if d.leavesTwoOfFive {
-		d.isolate(survivor) // the other survivor then follows a later term
+		d.eachLink(survivor, d.Net.CutBoth) // the other survivor then follows a later term
 	} else {
 		d.cutOffSurvivors()
 	}

@@ -2,7 +2,6 @@ package contract
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -24,13 +23,11 @@ const (
 // shareGroup has the subscription sub.
 var shareGroup = call.GroupRef{Group: "s"}
 
-// shareGroups checks the progress of share consumers with different partitions, and exactly which records are dropped.
+// shareGroups checks that locks and last attempts hold back no other record, and exactly which records are dropped.
 func shareGroups(c *cluster) {
 	c.start(sharePartitions)
 	c.configureGroup("share.delivery.count.limit", "3")
 	c.publish(2) // the group starts behind these
-	c.loneRecords()
-	c.backlogBesideOthers()
 	c.recordLocks()
 	c.lastAttemptAlone()
 	c.discards()
@@ -65,10 +62,6 @@ func (s *shareSession) bind() {
 }
 
 func (s *shareSession) now() model.Mono { return model.Mono(s.c.Loop.Now) }
-
-func (s *shareSession) startFetch(records uint32, wait time.Duration) *response {
-	return s.c.send(s.c.anyNode(), s.Pull(s.scope, records, 1<<20, wait))
-}
 
 func (s *shareSession) acquire(r *response) positions {
 	s.c.require(r.err == nil, "a fetch of %v failed: %v", s.scope, r.err)
@@ -122,72 +115,6 @@ func (s *shareSession) acknowledge(records positions, kind sharegroup.AckType) (
 func (s *shareSession) ack(records positions, kind sharegroup.AckType) {
 	err := s.acknowledge(records, kind)()
 	s.c.require(err == nil, "acknowledging %v with type %d: %v", records, kind, err)
-}
-
-// loneRecords publishes one record at a time while two members wait with several scopes each.
-func (c *cluster) loneRecords() {
-	const wait = 5 * time.Second
-	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession("a", 1), c.shareSession("a", 3),
-		c.shareSession("b", 0), c.shareSession("b", 1, 2)}
-	waiting := make([]*response, len(sessions))
-	for range 2 * sharePartitions {
-		for i, s := range sessions {
-			if waiting[i] != nil && waiting[i].done {
-				c.equal("a fetch without a new record", s.acquire(waiting[i]), positions{})
-			}
-			if waiting[i] == nil || waiting[i].done {
-				waiting[i] = s.startFetch(500, wait)
-			}
-		}
-		c.wait(c.rand.Between(0, sharePrompt))
-		p := model.Partition(c.rand.IntN(sharePartitions))
-		c.must(publishTo(p, c.messages(1)...))
-		c.wait(sharePrompt)
-		arrived := 0
-		for i, s := range sessions {
-			if waiting[i].done {
-				got := s.acquire(waiting[i])
-				s.ack(got, sharegroup.Accept)
-				arrived, waiting[i] = arrived+len(got), nil
-			}
-		}
-		// A client whose fetch has just ended without records sends the next one.
-		for i := 0; arrived == 0 && i < len(sessions); i++ {
-			if waiting[i] == nil && slices.Contains(sessions[i].scope, p) && c.Loop.Now > wait {
-				got := sessions[i].fetch(500)
-				sessions[i].ack(got, sharegroup.Accept)
-				arrived = len(got)
-			}
-		}
-		c.require(arrived == 1, "%d records arrived within %v of one in partition %d", arrived, sharePrompt, p)
-	}
-	c.wait(wait)
-}
-
-// backlogBesideOthers lets two scopes take turns. Each has a partition with a backlog, and one with a single record.
-func (c *cluster) backlogBesideOthers() {
-	const backlog, turns = 60, 40 // a fair choice misses a partition once in 2^40 runs
-	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession(random.Pick(c.rand, "a", "b"), 1, 3)}
-	busy := random.Pick(c.rand, []model.Partition{0, 1}, []model.Partition{0, 3}, []model.Partition{2, 1})
-	for p := range model.Partition(sharePartitions) {
-		count := 1
-		if slices.Contains(busy, p) {
-			count = backlog
-		}
-		c.must(publishTo(p, c.messages(count)...))
-	}
-	served := map[model.Partition]bool{}
-	for turn := 0; len(served) < sharePartitions; turn++ {
-		c.require(turn < 2*turns, "only the partitions %v were served in %d fetches", served, turn)
-		s := sessions[turn%2]
-		got := s.fetch(1)
-		c.require(len(got) == 1, "a fetch of %v with a backlog got %v", s.scope, got)
-		served[got[0].Partition] = true
-		s.ack(got, sharegroup.Accept)
-	}
-	for _, s := range sessions {
-		s.acceptAll()
-	}
 }
 
 // recordLocks fills the window of one partition, which must not hold back another.

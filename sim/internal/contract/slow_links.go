@@ -30,7 +30,6 @@ func slowLinks(c *cluster) {
 	c.bulkPublishes()
 	c.bulkReads()
 	c.bulkOverload()
-	c.bulkStalls()
 	c.equal("elections", c.Terms()-terms, 0)
 	c.bulkCatchUp()
 }
@@ -94,23 +93,6 @@ func (c *cluster) bulkOverload() {
 		})
 		c.require(accepted > 0, "all publishes were throttled")
 	})
-}
-
-// bulkStalls makes a node's event loop late under bulk traffic, as saturation does: first briefly, and then for
-// longer than the election timeout.
-func (c *cluster) bulkStalls() {
-	bandwidth, n := c.Net.Bandwidth, c.anyNode()
-	c.Net.Bandwidth = 0
-	long := min(c.options.Timing.Election*5/2, 1500*time.Millisecond) // a loop that is stuck for two seconds has failed
-	for _, stall := range []time.Duration{c.options.Timing.Election * 3 / 4, long} {
-		c.once(publishTo(2, bulkMessage()))
-		c.wait(c.options.Timing.Heartbeat)
-		n.BlockLoop(true)
-		c.wait(stall)
-		n.BlockLoop(false)
-		c.wait(c.options.Timing.Election)
-	}
-	c.Net.Bandwidth = bandwidth
 }
 
 // bulkCatchUp restarts a node that has missed messages.

@@ -230,22 +230,16 @@ func (r *Runner) drainGroup() (stuck string) {
 
 // await describes the group until nothing is missing.
 func (g *groupLoad) await(missing func(*call.GroupDescription) string) string {
-	why, asking := "not asked", false
 	q := &call.GetGroup{GroupRef: g.ref, Members: true, Offsets: true, Lag: true}
-	return g.run.Eventually(g.run.World.Opts.Liveness, func() string {
-		if why == "" {
-			return ""
-		}
-		if !asking {
-			asking = true
-			g.ask(g.admin, q, func(result call.ClientResult, err *model.Error) {
-				if asking, why = false, fmt.Sprint(err); err == nil {
-					why = missing(result.(*call.GroupDescription))
-				}
-			})
-		}
-		return "undrained: consumer group " + g.ref.Group + ": " + why
-	})
+	return g.run.awaiting(polling("undrained: consumer group "+g.ref.Group+": ", func(report func(string)) {
+		g.ask(g.admin, q, func(result call.ClientResult, err *model.Error) {
+			if err != nil {
+				report(err.Error())
+				return
+			}
+			report(missing(result.(*call.GroupDescription)))
+		})
+	}))()
 }
 
 func (g *groupLoad) unsettled(found *call.GroupDescription) string {

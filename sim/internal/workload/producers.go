@@ -142,24 +142,16 @@ func (r *Runner) message(c *Client, topic string, number int) batch.Message {
 func (r *Runner) startPlain(topic string, number int, every time.Duration) {
 	c := r.NewClient(fmt.Sprintf("plain%d.%s", number, topic))
 	sent := 0
-	var work func()
-	work = func() {
-		c.later(c.rand.About(every), func() {
-			if r.resting() {
-				return
-			}
-			q := &call.Publish{Topic: topic}
-			for range random.Pick(c.rand, 1, 1, 3) {
-				sent++
-				m := r.message(c, topic, sent)
-				r.drawID(topic, &m)
-				q.Messages = append(q.Messages, m)
-			}
-			c.Ask(q, 3*time.Second, func(call.ClientResult, *model.Error) {})
-			work()
-		})
-	}
-	work()
+	c.repeat(every, func() {
+		q := &call.Publish{Topic: topic}
+		for range random.Pick(c.rand, 1, 1, 3) {
+			sent++
+			m := r.message(c, topic, sent)
+			r.drawID(topic, &m)
+			q.Messages = append(q.Messages, m)
+		}
+		c.Ask(q, 3*time.Second, func(call.ClientResult, *model.Error) {})
+	})
 }
 
 // startMalformed now and then publishes a batch with a valid checksum and a truncated body.

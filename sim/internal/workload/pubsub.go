@@ -64,29 +64,21 @@ func (r *Runner) startPubSub() {
 	}
 	p := &pubsubLoad{run: r, rand: w.Stream("pubsub"), messages: map[messageInGeneration]*subscribedMessage{}}
 	r.pubsub = p
-	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "pubsub",
+	q := &call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "pubsub",
 		Settings: model.SubscriptionSettings{Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0,
 			ExactlyOnce: random.Pick(p.rand, 0, model.On), AckDeadline: pubsubLease, SessionTimeout: pubsubLease,
-			MinBackoff: time.Millisecond, MaxBackoff: 50 * time.Millisecond, StuckAfter: time.Hour}})
+			MinBackoff: time.Millisecond, MaxBackoff: 50 * time.Millisecond, StuckAfter: time.Hour}}
+	r.createUnrecorded(p.rand, q, &p.finished, p.start)
 }
 
-func (p *pubsubLoad) create(q *call.CreateSubscriptionCall) {
-	w := p.run.World
-	w.Call(random.Pick(p.rand, w.Nodes...), "pubsub", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
-		switch w.CheckError(q, err); {
-		case p.finished:
-		case err != nil:
-			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
-		default:
-			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
-			for i := range w.Opts.Load.PubSub {
-				p.startSubscriber(i + 1)
-			}
-			if p.rand.IntN(2) == 0 {
-				p.seekLater()
-			}
-		}
-	})
+func (p *pubsubLoad) start(sub *model.Subscription) {
+	p.sub = sub
+	for i := range p.run.World.Opts.Load.PubSub {
+		p.startSubscriber(i + 1)
+	}
+	if p.rand.IntN(2) == 0 {
+		p.seekLater()
+	}
 }
 
 func (p *pubsubLoad) exactlyOnce() bool { return p.sub.Settings.ExactlyOnce == model.On }
@@ -200,15 +192,10 @@ func (r *Runner) drainPubSub() string {
 }
 
 func (p *pubsubLoad) awaitDrained() string {
-	w, lag, asking := p.run.World, "not asked", false
-	return p.run.Eventually(w.Opts.Liveness, func() string {
-		if lag != "" && !asking {
-			asking = true
-			w.Call(random.Pick(p.rand, w.Nodes...), "pubsub", &call.GetSubscription{Subscription: p.sub.Ref()},
-				3*time.Second, func(result call.ClientResult, err *model.Error) { lag, asking = lagOf(result, err), false })
-		}
-		if lag != "" {
-			return fmt.Sprintf("undrained: subscription %s does not drain: %s", p.sub.Ref(), lag)
+	lag := p.run.pollLag(p.rand, "pubsub", p.sub.Ref())
+	return p.run.Eventually(p.run.World.Opts.Liveness, func() string {
+		if why := lag(); why != "" {
+			return why
 		}
 		for _, s := range p.subscribers {
 			if open := len(s.Held) + s.settling; open > 0 {

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -31,32 +30,23 @@ func (r *Runner) startPush() {
 	p := &pushLoad{run: r, rand: w.Stream("push"), turns: w.Stream("push turns"),
 		workers: map[model.NodeID]*pushWorker{}}
 	r.push = p
-	p.create(&call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "push", Settings: model.SubscriptionSettings{
+	q := &call.CreateSubscriptionCall{Topic: w.Opts.Topics[0].Name, Name: "push", Settings: model.SubscriptionSettings{
 		Mode: model.ModeShared, KeyOrdered: p.rand.IntN(4) > 0, AckDeadline: time.Second,
 		MinBackoff: 20 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
 		Push: model.Push{URL: "https://endpoint.example/credential", Concurrency: uint32(w.Opts.Load.Push),
-			Secret: "whsec_c2ltdWxhdGVkIHNpZ25pbmcgc2VjcmV0"}}})
+			Secret: "whsec_c2ltdWxhdGVkIHNpZ25pbmcgc2VjcmV0"}}}
+	r.createUnrecorded(p.rand, q, &p.finished, p.start)
 }
 
-// create tries until the cluster version allows push, which may be never.
-func (p *pushLoad) create(q *call.CreateSubscriptionCall) {
-	w := p.run.World
-	w.Call(random.Pick(p.rand, w.Nodes...), "push", q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
-		switch w.CheckError(q, err); {
-		case p.finished:
-		case err != nil:
-			w.Loop.After(500*time.Millisecond, func() { p.create(q) })
-		default:
-			p.sub = &result.(*call.CreateSubscriptionCallResult).Subscription
-			if w.Stream("push backoff").IntN(2) == 0 {
-				// Only the workers see this copy. With an alias, they back off as for the Pub/Sub API.
-				p.sub = new(*p.sub)
-				p.sub.Alias = "projects/sim/subscriptions/push"
-			}
-			p.endpoint = newEndpoint(p.run, p.sub)
-			p.assign()
-		}
-	})
+func (p *pushLoad) start(sub *model.Subscription) {
+	p.sub = sub
+	if p.run.World.Stream("push backoff").IntN(2) == 0 {
+		// Only the workers see this copy. With an alias, they back off as for the Pub/Sub API.
+		p.sub = new(*sub)
+		p.sub.Alias = "projects/sim/subscriptions/push"
+	}
+	p.endpoint = newEndpoint(p.run, p.sub)
+	p.assign()
 }
 
 // assign starts and stops workers by each node's own view, so that they overlap after a failover.
@@ -173,10 +163,14 @@ func (r *Runner) drainPush() string {
 	if p.sub == nil {
 		return ""
 	}
+	patience := r.World.Opts.Liveness
+	if p.sub.Alias != "" {
+		patience += maxPushBackoff
+	}
 	// One key is posted serially, so its backlog can outlast the liveness phase on a slow network.
 	for {
 		posted := len(p.endpoint.messages)
-		why := r.awaitPushDrained()
+		why := r.Eventually(patience, r.pollLag(p.rand, "push", p.sub.Ref()))
 		if why == "" || len(p.endpoint.messages)-posted <= minPushRate*int(r.World.Opts.Liveness/time.Second) {
 			return why
 		}
@@ -185,25 +179,6 @@ func (r *Runner) drainPush() string {
 
 // minPushRate is the number of new messages per second from which a backlog counts as draining.
 const minPushRate = 4
-
-func (r *Runner) awaitPushDrained() string {
-	p, lag, asking := r.push, "not asked", false
-	patience := r.World.Opts.Liveness
-	if p.sub.Alias != "" {
-		patience += maxPushBackoff
-	}
-	return r.Eventually(patience, func() string {
-		if lag == "" {
-			return ""
-		}
-		if !asking {
-			asking = true
-			r.World.Call(random.Pick(p.rand, r.World.Nodes...), "push", &call.GetSubscription{Subscription: p.sub.Ref()},
-				3*time.Second, func(result call.ClientResult, err *model.Error) { lag, asking = lagOf(result, err), false })
-		}
-		return fmt.Sprintf("undrained: subscription %s does not drain: %s", p.sub.Ref(), lag)
-	})
-}
 
 // checkPushed requires that the endpoint accepted every message of the final logs.
 func (r *Runner) checkPushed() {

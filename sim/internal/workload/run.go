@@ -12,6 +12,7 @@ import (
 	"github.com/tapedeck/tapedeck/sim/internal/config"
 	"github.com/tapedeck/tapedeck/sim/internal/contract"
 	"github.com/tapedeck/tapedeck/sim/internal/faults"
+	"github.com/tapedeck/tapedeck/sim/internal/random"
 	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
@@ -298,6 +299,46 @@ func (r *Runner) eventuallyBy(within, limit time.Duration, missing func() string
 		}
 		r.World.Run(interval, nil)
 	}
+}
+
+// polling returns a condition for Eventually that needs a response. ask sends one request and reports what is missing,
+// which is described after the prefix. It is repeated until nothing is.
+func polling(prefix string, ask func(report func(missing string))) func() string {
+	missing, isAsking := "not asked", false
+	return func() string {
+		if missing == "" {
+			return ""
+		}
+		if !isAsking {
+			isAsking = true
+			ask(func(m string) { missing, isAsking = m, false })
+		}
+		return prefix + missing
+	}
+}
+
+// pollLag is polling for the lag of a subscription whose calls are not in the history.
+func (r *Runner) pollLag(s *random.Stream, client, ref string) func() string {
+	return polling("undrained: subscription "+ref+" does not drain: ", func(report func(string)) {
+		r.World.Call(random.Pick(s, r.World.Nodes...), client, &call.GetSubscription{Subscription: ref}, 3*time.Second,
+			func(result call.ClientResult, err *model.Error) { report(lagOf(result, err)) })
+	})
+}
+
+// createUnrecorded creates such a subscription. It tries until it succeeds or its clients have finished.
+func (r *Runner) createUnrecorded(s *random.Stream, q *call.CreateSubscriptionCall, isFinished *bool,
+	done func(*model.Subscription)) {
+	w := r.World
+	w.Call(random.Pick(s, w.Nodes...), q.Name, q, 3*time.Second, func(result call.ClientResult, err *model.Error) {
+		w.CheckError(q, err)
+		switch {
+		case *isFinished:
+		case err != nil:
+			w.Loop.After(500*time.Millisecond, func() { r.createUnrecorded(s, q, isFinished, done) })
+		default:
+			done(&result.(*call.CreateSubscriptionCallResult).Subscription)
+		}
+	})
 }
 
 // must makes a call until it succeeds.

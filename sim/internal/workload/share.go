@@ -278,22 +278,17 @@ func (g *shareLoad) unbound() string {
 }
 
 func (g *shareLoad) awaitDrained() string {
-	lag, asking := "not asked", false
 	var last *call.GetSubscriptionResult
-	missing := func() string {
-		if lag == "" {
-			return ""
-		}
-		if !asking {
-			asking = true
-			g.describe(func(d *call.GetSubscriptionResult, err *model.Error) { last, lag, asking = d, lagOf(d, err), false })
-		}
-		return fmt.Sprintf("undrained: subscription %s does not drain: %s", g.sub.Ref(), lag)
-	}
+	missing := polling("undrained: subscription "+g.sub.Ref()+" does not drain: ", func(report func(string)) {
+		g.describe(func(d *call.GetSubscriptionResult, err *model.Error) {
+			last = d
+			report(lagOf(d, err))
+		})
+	})
 	for {
 		accepted := g.checks.accepted
 		stuck := g.run.awaiting(missing)()
-		if stuck == "" && lag == "" {
+		if stuck == "" && g.run.World.Broken == nil {
 			g.run.Final.Subscriptions = append(g.run.Final.Subscriptions, finalSubscription(g.sub.Ref(), last))
 		}
 		if stuck == "" || g.checks.accepted == accepted {
@@ -311,35 +306,28 @@ func finalSubscription(ref string, d *call.GetSubscriptionResult) checker.FinalS
 }
 
 func (g *shareLoad) awaitEvictions() string {
-	problem, asking := "not asked", false
-	compare := func(result call.ClientResult, err *model.Error) {
-		asking = false
-		if err != nil {
-			problem = err.Error()
-			return
-		}
-		var listed, running []string
-		for _, m := range result.(*call.GroupDescription).Members {
-			listed = append(listed, m.ID)
-		}
-		for _, m := range g.members {
-			running = append(running, m.ref.Member)
-		}
-		slices.Sort(listed)
-		if problem = ""; !slices.Equal(listed, running) {
-			problem = fmt.Sprintf("it lists %v, but %v are running", listed, running)
-		}
+	q := &call.GetGroup{GroupRef: g.ref, Members: true}
+	return g.run.awaiting(polling("undrained: share group "+g.ref.Group+": ", func(report func(string)) {
+		g.admin.Ask(q, shareTimeout, func(result call.ClientResult, err *model.Error) { report(g.wrongMembers(result, err)) })
+	}))()
+}
+
+func (g *shareLoad) wrongMembers(result call.ClientResult, err *model.Error) string {
+	if err != nil {
+		return err.Error()
 	}
-	return g.run.Eventually(g.run.World.Opts.Liveness, func() string {
-		if problem == "" {
-			return ""
-		}
-		if !asking {
-			asking = true
-			g.admin.Ask(&call.GetGroup{GroupRef: g.ref, Members: true}, shareTimeout, compare)
-		}
-		return fmt.Sprintf("undrained: share group %s: %s", g.ref.Group, problem)
-	})
+	var listed, running []string
+	for _, m := range result.(*call.GroupDescription).Members {
+		listed = append(listed, m.ID)
+	}
+	for _, m := range g.members {
+		running = append(running, m.ref.Member)
+	}
+	slices.Sort(listed)
+	if slices.Equal(listed, running) {
+		return ""
+	}
+	return fmt.Sprintf("it lists %v, but %v are running", listed, running)
 }
 
 func (g *shareLoad) stop() {

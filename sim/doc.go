@@ -3,8 +3,8 @@
 // and judges what happened.
 //
 // This package is the public API. The implementation is in sim/internal, where each
-// package imports only earlier ones: random, config, world, faultpoints, faults, history, recording,
-// workload, scenario, shrink.
+// package imports only earlier ones: random, config, world, faults, refmodel, clientlib, contract,
+// workload, scenario.
 //
 // Duties and invariants:
 //   - One run is one goroutine and one heap ordered by (virtual time, sequence).

@@ -121,8 +121,8 @@ func (s *shareSession) ack(records positions, kind sharegroup.AckType) {
 func (c *cluster) recordLocks() {
 	const locks, beyond = 100, 20
 	c.configureGroup("share.partition.max.record.locks", "100")
-	c.must(publishTo(0, c.messages(locks+beyond)...))
 	s, beside := c.shareSession("holder", 0), c.shareSession("a", 0, 1)
+	c.must(publishTo(0, c.messages(locks+beyond)...))
 	held := s.fetchAll()
 	c.equal("the locked records", len(held), locks)
 	c.must(publishTo(1, c.messages(1)...))

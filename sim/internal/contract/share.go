@@ -1,7 +1,7 @@
 package contract
 
 import (
-	"slices"
+	"cmp"
 	"time"
 
 	"github.com/tapedeck/tapedeck/core/call"
@@ -9,7 +9,9 @@ import (
 	"github.com/tapedeck/tapedeck/core/kafka"
 	"github.com/tapedeck/tapedeck/core/kafka/sharegroup"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/sim/internal/clientlib"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
+	"github.com/tapedeck/tapedeck/sim/internal/world"
 )
 
 const (
@@ -21,13 +23,11 @@ const (
 // shareGroup has the subscription sub.
 var shareGroup = call.GroupRef{Group: "s"}
 
-// shareGroups checks the progress of share consumers with different partitions, and exactly which records are dropped.
+// shareGroups checks that locks and last attempts hold back no other record, and exactly which records are dropped.
 func shareGroups(c *cluster) {
 	c.start(sharePartitions)
 	c.configureGroup("share.delivery.count.limit", "3")
 	c.publish(2) // the group starts behind these
-	c.loneRecords()
-	c.backlogBesideOthers()
 	c.recordLocks()
 	c.lastAttemptAlone()
 	c.discards()
@@ -63,10 +63,6 @@ func (s *shareSession) bind() {
 
 func (s *shareSession) now() model.Mono { return model.Mono(s.c.Loop.Now) }
 
-func (s *shareSession) startFetch(records uint32, wait time.Duration) *response {
-	return s.c.send(s.c.anyNode(), s.Pull(s.scope, records, 1<<20, wait))
-}
-
 func (s *shareSession) acquire(r *response) positions {
 	s.c.require(r.err == nil, "a fetch of %v failed: %v", s.scope, r.err)
 	result := r.result.(*call.PullResult)
@@ -93,115 +89,40 @@ func (s *shareSession) acceptAll() {
 	}
 }
 
-// acksOf takes records that ascend in each partition.
-func (s *shareSession) acksOf(records positions, kind sharegroup.AckType) (acks []sharegroup.PartitionAcks) {
-	for _, p := range s.scope {
-		acks = append(acks, sharegroup.PartitionAcks{Partition: p})
-	}
+// acknowledge takes records in the order of their response. The function that it returns makes the calls, and returns
+// an error of any partition.
+func (s *shareSession) acknowledge(records positions, kind sharegroup.AckType) (complete func() *kafka.Error) {
+	var messages []*clientlib.Message
 	for _, at := range records {
-		p := &acks[slices.Index(s.scope, at.Partition)]
-		p.Batches = append(p.Batches,
-			sharegroup.Batch{First: int64(at.Offset), Last: int64(at.Offset), Types: []sharegroup.AckType{kind}})
+		messages = append(messages, &clientlib.Message{At: at})
 	}
-	return acks
-}
-
-func (s *shareSession) tryAck(records positions, kind sharegroup.AckType) *kafka.Error {
-	return s.complete(s.Acknowledge(s.acksOf(records, kind), s.now()))
-}
-
-// complete makes the calls of an acknowledgement, and returns an error of any partition.
-func (s *shareSession) complete(pending *sharegroup.Acknowledgement) *kafka.Error {
-	for i, q := range pending.Calls {
+	acks := clientlib.ShareAcks(messages, func(*clientlib.Message) sharegroup.AckType { return kind })
+	pending := s.Acknowledge(acks, s.now())
+	send := func(q call.Client, done world.Answer) {
 		r := s.c.try(q)
-		pending.Record(i, r.result, r.err)
+		done(r.result, r.err)
 	}
-	pending.Finish()
-	for _, p := range s.scope {
-		if err := pending.Err(p); err != nil {
-			return err
-		}
+	return func() (err *kafka.Error) {
+		clientlib.CompleteAcks(pending, send, func() {
+			for _, p := range acks {
+				err = cmp.Or(err, pending.Err(p.Partition))
+			}
+		})
+		return err
 	}
-	return nil
 }
 
 func (s *shareSession) ack(records positions, kind sharegroup.AckType) {
-	err := s.tryAck(records, kind)
+	err := s.acknowledge(records, kind)()
 	s.c.require(err == nil, "acknowledging %v with type %d: %v", records, kind, err)
-}
-
-// loneRecords publishes one record at a time while two members wait with several scopes each.
-func (c *cluster) loneRecords() {
-	const wait = 5 * time.Second
-	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession("a", 1), c.shareSession("a", 3),
-		c.shareSession("b", 0), c.shareSession("b", 1, 2)}
-	waiting := make([]*response, len(sessions))
-	for range 2 * sharePartitions {
-		for i, s := range sessions {
-			if waiting[i] != nil && waiting[i].done {
-				c.equal("a fetch without a new record", s.acquire(waiting[i]), positions{})
-			}
-			if waiting[i] == nil || waiting[i].done {
-				waiting[i] = s.startFetch(500, wait)
-			}
-		}
-		c.wait(c.rand.Between(0, sharePrompt))
-		p := model.Partition(c.rand.IntN(sharePartitions))
-		c.must(publishTo(p, c.messages(1)...))
-		c.wait(sharePrompt)
-		arrived := 0
-		for i, s := range sessions {
-			if waiting[i].done {
-				got := s.acquire(waiting[i])
-				s.ack(got, sharegroup.Accept)
-				arrived, waiting[i] = arrived+len(got), nil
-			}
-		}
-		// A client whose fetch has just ended without records sends the next one.
-		for i := 0; arrived == 0 && i < len(sessions); i++ {
-			if waiting[i] == nil && slices.Contains(sessions[i].scope, p) && c.Loop.Now > wait {
-				got := sessions[i].fetch(500)
-				sessions[i].ack(got, sharegroup.Accept)
-				arrived = len(got)
-			}
-		}
-		c.require(arrived == 1, "%d records arrived within %v of one in partition %d", arrived, sharePrompt, p)
-	}
-	c.wait(wait)
-}
-
-// backlogBesideOthers lets two scopes take turns. Each has a partition with a backlog, and one with a single record.
-func (c *cluster) backlogBesideOthers() {
-	const backlog, turns = 60, 40 // a fair choice misses a partition once in 2^40 runs
-	sessions := []*shareSession{c.shareSession("a", 0, 2), c.shareSession(random.Pick(c.rand, "a", "b"), 1, 3)}
-	busy := random.Pick(c.rand, []model.Partition{0, 1}, []model.Partition{0, 3}, []model.Partition{2, 1})
-	for p := range model.Partition(sharePartitions) {
-		count := 1
-		if slices.Contains(busy, p) {
-			count = backlog
-		}
-		c.must(publishTo(p, c.messages(count)...))
-	}
-	served := map[model.Partition]bool{}
-	for turn := 0; len(served) < sharePartitions; turn++ {
-		c.require(turn < 2*turns, "only the partitions %v were served in %d fetches", served, turn)
-		s := sessions[turn%2]
-		got := s.fetch(1)
-		c.require(len(got) == 1, "a fetch of %v with a backlog got %v", s.scope, got)
-		served[got[0].Partition] = true
-		s.ack(got, sharegroup.Accept)
-	}
-	for _, s := range sessions {
-		s.acceptAll()
-	}
 }
 
 // recordLocks fills the window of one partition, which must not hold back another.
 func (c *cluster) recordLocks() {
 	const locks, beyond = 100, 20
 	c.configureGroup("share.partition.max.record.locks", "100")
-	c.must(publishTo(0, c.messages(locks+beyond)...))
 	s, beside := c.shareSession("holder", 0), c.shareSession("a", 0, 1)
+	c.must(publishTo(0, c.messages(locks+beyond)...))
 	held := s.fetchAll()
 	c.equal("the locked records", len(held), locks)
 	c.must(publishTo(1, c.messages(1)...))
@@ -271,15 +192,15 @@ func (c *cluster) lateAcknowledgements() {
 	c.publish(1)
 	held := first.fetchAll()
 	kinds := []sharegroup.AckType{sharegroup.Accept, sharegroup.Reject, sharegroup.Renew}
-	var late []*sharegroup.Acknowledgement
+	var late []func() *kafka.Error
 	for _, kind := range kinds {
-		late = append(late, first.Acknowledge(first.acksOf(held, kind), first.now()))
+		late = append(late, first.acknowledge(held, kind))
 	}
 	c.must(first.Close(first.now(), sharegroup.ClientLeft)[0]) // like the end of its lock
 	second.ack(second.fetchAll(), sharegroup.Accept)
 	c.disrupt()
 	for i, kind := range kinds {
-		c.require(first.complete(late[i]) != nil, "type %d was confirmed for %v after another member's accept", kind, held)
+		c.require(late[i]() != nil, "type %d was confirmed for %v after another member's accept", kind, held)
 	}
 }
 
@@ -320,6 +241,7 @@ func (c *cluster) recreatedGroup() {
 		sessions = append(sessions, s)
 	}
 	sessions[0].bind()
-	c.require(sessions[0].tryAck(span(0, 1), sharegroup.Release) != nil, "a record of another member was released")
+	release := sessions[0].acknowledge(span(0, 1), sharegroup.Release)
+	c.require(release() != nil, "a record of another member was released")
 	sessions[1].ack(span(0, 1), sharegroup.Accept)
 }

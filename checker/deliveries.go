@@ -75,8 +75,11 @@ func (j *judge) judgeDelivery(s *sub, sp *subPart, e *epoch) {
 		}
 	}
 	// Generations order the owners; within one there is one owner, so returns order its deliveries.
+	// Overlapping pulls can be taken in at one moment.
+	sequence := func(ev *subEvent) uint64 { return j.h.Ops[ev.op].Pull.Sequence }
 	slices.SortStableFunc(pulls, func(a, b *subEvent) int {
-		return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.by, b.by))
+		return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.by, b.by),
+			cmp.Compare(sequence(a), sequence(b)))
 	})
 	d := newDelivery(e, pulls, moves)
 	d.start = sp.log.lastStart()

@@ -40,7 +40,7 @@ func inSequenceOrder(h *History) *History {
 			}
 		}
 		if previous != nil && previous.done() {
-			op.Return = max(op.Return, previous.Return+1)
+			op.Return = max(op.Return, previous.Return)
 		} else {
 			op.Outcome, op.Pull = OutcomeUnknown, &Pull{Subscription: p.Subscription, Member: p.Member, Sequence: p.Sequence}
 		}

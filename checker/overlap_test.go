@@ -34,3 +34,14 @@ func TestAPullMayReturnWhenItsPredecessorArrives(t *testing.T) {
 		t.Error(report)
 	}
 }
+
+func TestAnAckMayFollowOverlappingPullsAtOnce(t *testing.T) {
+	b := overlapped()
+	b.h.Ops[1].Create.Attempts, b.h.Ops[1].Create.DeadLetters = 2, "dead"
+	b.ack(span{1050, 1060}, "m1", 1, 10)
+	b.final.Subscriptions = []FinalSubscription{{Subscription: "t/s", Partitions: []Cursor{{0, 10}}}}
+	b.final.Drained = true
+	if report := Check(&b.h, b.final); report.Result() != OK {
+		t.Error(report)
+	}
+}

@@ -22,7 +22,7 @@ const (
 )
 
 // subscriber is a client library together with the listener's stream. It reconnects, freezes, and sends some requests
-// late or twice. A stream's library sometimes stops reading, and the stream then extends the leases of what it has sent.
+// late or twice. A stream's library sometimes stops reading, and the stream then extends the unread leases.
 type subscriber struct {
 	clientlib.Subscriber[*received]
 	load  *pubsubLoad

@@ -76,6 +76,8 @@ type View struct {
 
 	Failed        []FailedView // by partition and offset
 	IsBreakerOpen bool
+	GivenUp       []call.GivenUp // by partition; nil if there are none
+	Discarded     uint64         // by skips
 }
 
 // FailedView is an unacknowledged message that has failed.
@@ -123,6 +125,10 @@ func (m *Machine) Each(f func(id model.SubscriptionID, v View)) {
 		v.IsBreakerOpen = s.Breaker().Unproven >= call.BreakerBudget
 		v.Held = m.held(id)
 		v.Lost = s.Losses().Count
+		v.Discarded = s.DiscardedBySkip()
+		if s.HasGivenUp() {
+			v.GivenUp = s.GivenUp()
+		}
 		f(id, v)
 	}
 }

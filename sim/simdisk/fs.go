@@ -256,7 +256,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		return 0, badSector("write", f.name)
 	}
 	n, size, end := f.n, int64(len(f.n.data)), off+int64(len(p))
-	u := undo{size: size, off: off}
+	u := undo{serial: f.fs.d.countWrite(), size: size, off: off}
 	if off < size {
 		u.old = slices.Clone(n.data[off:min(end, size)])
 	}
@@ -284,7 +284,7 @@ func (f *file) Truncate(size int64) error {
 		return &fs.PathError{Op: "truncate", Path: f.name, Err: fs.ErrInvalid}
 	}
 	n, have := f.n, int64(len(f.n.data))
-	u := undo{size: have, off: min(size, have)}
+	u := undo{serial: f.fs.d.countWrite(), size: have, off: min(size, have)}
 	u.old = slices.Clone(n.data[u.off:])
 	n.undo = append(n.undo, u)
 	reached := f.fs.d.resize(n, size)
@@ -307,8 +307,7 @@ func (f *file) Sync() error {
 		return err
 	}
 	if !f.n.broken {
-		clear(f.n.undo)
-		f.n.undo = f.n.undo[:0]
+		f.n.undo = slices.DeleteFunc(f.n.undo, f.fs.d.isCoveredBySync)
 		f.fs.d.changed(Change{Op: "sync", Name: f.name})
 	}
 	return nil

@@ -37,6 +37,9 @@ type Disk struct {
 	stop     func(op, name string) bool // see Interrupt
 	observer func(op, name string) Fate
 
+	writes    uint64 // including truncations
+	uncovered uint64 // the first write that a file's Sync leaves out, or 0; see BeginSync
+
 	onDiscard func(Discard)
 	onChange  func(Change)
 
@@ -70,6 +73,7 @@ type change struct {
 
 // undo gives a file back its size, and the old bytes at off.
 type undo struct {
+	serial    uint64 // of the write among the disk's
 	size, off int64
 	old       []byte
 }

@@ -62,8 +62,8 @@ func (s *Subscription) GivenUp() []call.GivenUp {
 	return out
 }
 
-// hasGivenUp reports whether a snapshot of the subscription needs codeGivenUp.
-func (s *Subscription) hasGivenUp() bool {
+// HasGivenUp reports whether any message is recorded. Only then does a snapshot need codeGivenUp.
+func (s *Subscription) HasGivenUp() bool {
 	return slices.ContainsFunc(s.partitions, func(p Partition) bool {
 		return len(p.givenUp.offsets) > 0 || p.givenUp.completeFrom > 0
 	})

@@ -45,7 +45,7 @@ type snapshot struct {
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
 	hasLosses := v.groupsNeedV7 || slices.ContainsFunc(v.subscriptions, (*Subscription).hasLosses)
-	needsV8 := func(s *Subscription) bool { return s.count.Unproven > 0 || s.hasGivenUp() }
+	needsV8 := func(s *Subscription) bool { return s.count.Unproven > 0 || s.HasGivenUp() }
 	if c.Decoding || v.groupsNeedV8 || slices.ContainsFunc(v.subscriptions, needsV8) {
 		version = breakerVersion
 	} else if hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {

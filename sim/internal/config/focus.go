@@ -134,6 +134,10 @@ func (f *focused) work(shared bool) {
 	if !shared {
 		w.Attempts = max(w.Attempts, 2)
 	}
+	// What an order promises shows only between the handlers of several members, when a seek or a move interrupts them.
+	if keepsOrder := !shared || w.KeyOrdered; keepsOrder && f.oneIn(2) {
+		w.Consumers, w.Workers, w.Seekers = 3, 0, f.s.IntN(2)
+	}
 	if w.Attempts > 0 {
 		w.Poison = random.Pick[uint64](f.s, 3, 10)
 		w.drawBreaker(f.s)

@@ -381,7 +381,7 @@ func drawStraight(s *random.Stream, o *Options) {
 // drawAhead leaves, in some seeds, little room for acks ahead of a cursor: of one
 // partition, or of all that a coordinator has.
 func drawAhead(s *random.Stream, o *Options) {
-	if n := random.Pick(s, 12, 48); s.IntN(6) == 0 {
+	if n := random.Pick(s, 1, 2, 12, 48); s.IntN(4) == 0 {
 		o.Limits.MaxAhead = n
 	}
 	if n := random.Pick(s, 1, 1<<10, 4<<10); s.IntN(8) == 0 {

@@ -78,6 +78,9 @@ func (r *Runner) startConsumer(ref string, number, life int) {
 			hasOwnName: string(cfg.Member) != fmt.Sprintf("c%d", number)}
 		c.handlers.Handlers = clientlib.Handlers[callRecord]{Session: s, Concurrency: cfg.Concurrency, Shared: cfg.Shared,
 			KeyOrdered: cfg.KeyOrdered, Start: c.startHandler, Interrupted: c.noteInterrupted}
+		if !cfg.Shared && cl.rand.IntN(3) == 0 {
+			c.handlers.MaxBatch = 3
+		}
 		c.handlers.stalls = number == stallingConsumer
 		cl.hasHandovers = c.handlers.hasOwnName
 	}

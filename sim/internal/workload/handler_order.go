@@ -7,6 +7,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/model"
+	"github.com/tapedeck/tapedeck/internal/session"
 	"github.com/tapedeck/tapedeck/internal/testkit/handlerorder"
 )
 
@@ -30,8 +31,8 @@ func (c *Client) noteUnguarded(q call.Client, result call.ClientResult) {
 	}
 }
 
-func (c *consumer) noteCall(running *handlerCall, succeeded bool) {
-	d, order := &running.Messages[0], running.Record.order
+func (c *consumer) noteCall(d *session.Delivery, succeeded bool) {
+	order := c.orderOf(d)
 	if !succeeded || !order.IsOrdered {
 		return
 	}

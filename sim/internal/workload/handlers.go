@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -22,13 +23,13 @@ type handlers struct {
 	hasAssignment bool
 }
 
-// handlerCall is one running message.
+// handlerCall is a running handler, with the messages that it has not settled yet.
 type handlerCall = clientlib.Call[callRecord]
 
 type callRecord struct {
-	consumer *consumer
-	order    orderKey
-	deadline model.Mono // for which a timer is set
+	consumer  *consumer
+	hasFailed bool       // it has nacked one of its messages
+	deadline  model.Mono // for which a timer is set
 }
 
 // orderKey names messages that must not be handled at the same time.
@@ -56,12 +57,22 @@ func (c *consumer) runHandlers() {
 }
 
 func (c *consumer) startHandler(running *handlerCall) {
-	d := &running.Messages[0]
-	running.Record = callRecord{consumer: c, order: orderKey{c.ref, c.handlers.LaneOf(d)}}
-	c.handed(d)
+	running.Record = callRecord{consumer: c}
+	for i := range running.Messages {
+		c.handed(&running.Messages[i])
+		c.checkExclusive(running, &running.Messages[i])
+	}
 	c.checkOwner(running)
-	c.checkExclusive(running)
+	c.handleFirst(running)
+}
 
+func (c *consumer) orderOf(d *session.Delivery) orderKey {
+	return orderKey{c.ref, c.handlers.LaneOf(d)}
+}
+
+// handleFirst settles a call's first message after some time. A handler of a batch then goes on with the next one, even
+// if it has nacked the first.
+func (c *consumer) handleFirst(running *handlerCall) {
 	duration := c.rand.Near(0, c.run.paced(5*time.Millisecond))
 	const callsPerSlowOne, callsPerStall = 12, 3
 	switch timeout := c.run.World.Opts.Load.Session; {
@@ -75,46 +86,47 @@ func (c *consumer) startHandler(running *handlerCall) {
 		duration = c.rand.Near(0, 2*timeout)
 	}
 	c.later(duration, func() {
-		if c.handlers.End(c.now(), running) {
-			c.forgetCall(running)
-			c.checkOwner(running)
-			c.noteCall(running, c.finish(d))
-			c.pump()
+		if wasInterrupted := !slices.Contains(c.handlers.Running, running); wasInterrupted {
+			return
 		}
+		c.checkOwner(running)
+		d := running.Messages[0]
+		if len(running.Messages) == 1 {
+			c.handlers.End(c.now(), running)
+		} else {
+			c.handleFirst(running)
+		}
+		running.Messages = running.Messages[1:]
+		// The messages after a failed one come again, whatever the handler does with them.
+		running.Record.hasFailed = !c.finish(&d) || running.Record.hasFailed
+		c.noteCall(&d, !running.Record.hasFailed)
+		c.pump()
 	})
 }
 
-func (c *consumer) noteInterrupted(running *handlerCall) {
-	c.run.probe("handler interrupted")
-	c.forgetCall(running)
-}
-
-func (c *consumer) forgetCall(running *handlerCall) {
-	if order := running.Record.order; c.run.handling[order] == running {
-		delete(c.run.handling, order)
-	}
-}
+func (c *consumer) noteInterrupted(*handlerCall) { c.run.probe("handler interrupted") }
 
 // checkOwner fails if a call runs, with time left, although its ordered partition is another member's.
 func (c *consumer) checkOwner(running *handlerCall) {
-	d := &running.Messages[0]
 	hasTimeLeft := c.now() < c.handlers.Deadline(running)
 	if c.shared() || !c.handlers.hasOwnName || !c.handlers.hasAssignment || !hasTimeLeft {
 		return
 	}
-	state, known := c.run.World.Invariants.SubscriptionPartition(c.ref, d.Partition)
-	// With access control, the coordinator's names have a suffix.
-	isOwner := strings.HasPrefix(string(state.Owner)+".", string(c.session.Member())+".")
-	if known && d.Generation < state.Fence && state.Owner != "" && !isOwner {
-		c.run.World.Violate("two members handle one key",
-			"%s handles offset %d of partition %d (generation %d), which %s has had since generation %d",
-			c.name, d.Offset, d.Partition, d.Generation, state.Owner, state.Fence)
+	for _, d := range running.Messages {
+		state, known := c.run.World.Invariants.SubscriptionPartition(c.ref, d.Partition)
+		// With access control, the coordinator's names have a suffix.
+		isOwner := strings.HasPrefix(string(state.Owner)+".", string(c.session.Member())+".")
+		if known && d.Generation < state.Fence && state.Owner != "" && !isOwner {
+			c.run.World.Violate("two members handle one key",
+				"%s handles offset %d of partition %d (generation %d), which %s has had since generation %d",
+				c.name, d.Offset, d.Partition, d.Generation, state.Owner, state.Fence)
+		}
 	}
 }
 
 // checkExclusive fails if another member is handling a message of the same partition or key.
-func (c *consumer) checkExclusive(started *handlerCall) {
-	order := started.Record.order
+func (c *consumer) checkExclusive(started *handlerCall, d *session.Delivery) {
+	order := c.orderOf(d)
 	if !order.IsOrdered || !c.handlers.hasOwnName || !c.handlers.hasAssignment {
 		return
 	}
@@ -123,10 +135,13 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 	}
 	other := c.run.handling[order]
 	c.run.handling[order] = started
-	if other == nil || other.Record.consumer.dead || other.Record.deadline <= c.now() {
+	if other == nil || other == started {
 		return
 	}
-	d, at := &started.Messages[0], &other.Messages[0]
+	at := other.Record.consumer.handling(other, order)
+	if at == nil {
+		return
+	}
 	wasUnguarded := c.shared() && c.run.unguarded[message{c.ref, at.Partition, at.Offset}]
 	if c.run.World.Excused(world.MemberWithoutHandover, wasUnguarded) {
 		return
@@ -134,6 +149,19 @@ func (c *consumer) checkExclusive(started *handlerCall) {
 	c.run.World.Violate("two members handle one key",
 		"%s starts offset %d of partition %d (generation %d), while %s is at offset %d (generation %d)",
 		c.name, d.Offset, d.Partition, d.Generation, other.Record.consumer.name, at.Offset, at.Generation)
+}
+
+// handling returns a message of a lane that a call still works on, or nil.
+func (c *consumer) handling(earlier *handlerCall, order orderKey) *session.Delivery {
+	if c.dead || !slices.Contains(c.handlers.Running, earlier) || earlier.Record.deadline <= c.now() {
+		return nil
+	}
+	for i := range earlier.Messages {
+		if d := &earlier.Messages[i]; c.orderOf(d) == order {
+			return d
+		}
+	}
+	return nil
 }
 
 // leave ends the session in good order, after the running handlers.

@@ -70,6 +70,9 @@ func (r *Runner) startWork() {
 		for n := range w.Consumers {
 			r.startConsumer(ref, n+1, 0)
 		}
+		if !w.Shared && w.Consumers > 0 {
+			r.joinLater(ref)
+		}
 		if w.Shared && r.World.Opts.Load.Prefetch > 0 {
 			r.startConsumer(ref, stallingConsumer, 0)
 		}

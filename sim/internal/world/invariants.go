@@ -10,6 +10,7 @@ import (
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/core"
 	"github.com/tapedeck/tapedeck/core/batch"
+	"github.com/tapedeck/tapedeck/core/call"
 	"github.com/tapedeck/tapedeck/core/compat"
 	"github.com/tapedeck/tapedeck/core/meta"
 	"github.com/tapedeck/tapedeck/core/model"
@@ -64,6 +65,9 @@ type appliedSubscription struct {
 	id         model.SubscriptionID
 	index      uint64
 	partitions []subscription.PartitionView
+	failed     []subscription.FailedView
+	givenUp    []call.GivenUp
+	discarded  uint64
 	generation model.Generation
 	lastSeeks  []model.Generation // by partition; see LastSeek
 }
@@ -74,7 +78,11 @@ func (v *Invariants) noteSubscription(id model.SubscriptionID, index uint64, s *
 	if !newer {
 		return
 	}
-	v.subscriptions[s.Ref] = appliedSubscription{id, index, s.Partitions, s.Generation, known.seeksUntil(id, s)}
+	if id == known.id && !v.losses.isOff {
+		v.checkGivenUp(&known, s)
+	}
+	v.subscriptions[s.Ref] = appliedSubscription{id: id, index: index, partitions: s.Partitions, failed: s.Failed,
+		givenUp: s.GivenUp, discarded: s.Discarded, generation: s.Generation, lastSeeks: known.seeksUntil(id, s)}
 }
 
 // SubscriptionPartition returns the newest state of a subscription's partition that any replica has applied.
@@ -326,10 +334,10 @@ func (v *Invariants) machine(n *Node, view *replica.View) {
 	if view.Applied%stateEvery == 0 {
 		snapshot := view.Machine.Snapshot()
 		n.checkStored(compat.OfSnapshot(view.Group, snapshot))
-		v.checkSnapshot(n, view, snapshot)
 		hash := xxhash.Sum64(snapshot)
 		v.judge(n, v.watch.Applied(view.Group, view.Replica, view.Applied, hash))
 	}
+	v.checkSnapshot(n, view)
 	switch m := view.Machine.(type) {
 	case *meta.Machine:
 		v.w.observeFounding(m.Catalog())

@@ -458,6 +458,7 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 	stall := o.Stall
 	if name.Kind == node.LaneSync {
 		stall = o.SyncStall
+		work = n.besideAppends(work)
 	}
 	if name.Kind != node.LaneCompute && n.World.stalls.Hit(stall) {
 		at += o.StallFor
@@ -472,6 +473,15 @@ func (n *Node) Run(name node.Lane, work node.Work) {
 		l.last = at
 	}
 	n.schedule((*Node).doWork, taskArgs{at: at, lane: name, work: work, io: true})
+}
+
+// besideAppends makes a sync leave out what other lanes write while it runs.
+func (n *Node) besideAppends(sync node.Work) node.Work {
+	finish := n.Disk.BeginSync()
+	return func() (then func()) {
+		finish(func() { then = sync() })
+		return then
+	}
 }
 
 func (n *Node) doWork(t taskArgs) {

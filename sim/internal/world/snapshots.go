@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/replica"
 )
 
@@ -15,16 +16,18 @@ import (
 
 const snapshotIsComplete = "a snapshot has the whole state"
 
-// restoreEvery is the distance of the applied indexes whose snapshots are restored. It is a multiple of stateEvery.
-const restoreEvery = 2 * stateEvery
+// restoreEvery is the distance of the applied indexes whose snapshots are restored.
+const restoreEvery = 32
 
-func (v *Invariants) checkSnapshot(n *Node, view *replica.View, snapshot []byte) {
-	if view.Applied%restoreEvery != 0 || view.Applied <= v.restored[view.Group] {
+// checkSnapshot restores every state of the metadata group, whose entries are few and seldom alike.
+func (v *Invariants) checkSnapshot(n *Node, view *replica.View) {
+	isSampled := view.Applied%restoreEvery == 0 || view.Kind == model.GroupMeta
+	if !isSampled || view.Applied <= v.restored[view.Group] {
 		return
 	}
 	v.restored[view.Group] = view.Applied
 	restored := n.Host.Shard().BlankMachine(view.Group)
-	if err := restored.Restore(snapshot); err != nil {
+	if err := restored.Restore(view.Machine.Snapshot()); err != nil {
 		v.w.Violate(snapshotIsComplete, "%s: group %d at entry %d: %v", n.ID, view.Group, view.Applied, err)
 		return
 	}

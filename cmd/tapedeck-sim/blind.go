@@ -16,7 +16,7 @@ import (
 
 // blindCommand measures the simulator on bugs whose author did not know it.
 type blindCommand struct {
-	Sample  string        `arg:"" type:"existingdir" help:"Directory of bug files, such as scenarios/blind/6."`
+	Sample  string        `arg:"" type:"existingdir" help:"Directory of bug files, such as scenarios/blind/7."`
 	CPU     time.Duration `default:"2m" help:"CPU time for each bug."`
 	Workers int           `help:"Number of bugs tested in parallel (default: number of cores)."`
 }

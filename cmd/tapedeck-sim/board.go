@@ -93,7 +93,7 @@ func (c *bugsCommand) plant(root, temp string, b bug) *planting {
 		return p
 	}
 	for start := range max(c.Starts, 1) {
-		seed, why, err := c.catch(binary, first(start), p.enough(start, max(c.Starts, 1), c.Most))
+		seed, why, err := catch(binary, b.suite, first(start), p.enough(start, max(c.Starts, 1), c.Most))
 		if p.err = err; err != nil {
 			return p
 		}
@@ -176,10 +176,10 @@ const undecided = "a verdict is undecided"
 
 // catch returns the first of so many seeds that fails, or 0. Any check counts, because a run ends at its first
 // violation, which hides those of other checks. The control sweep shows that the seed passes without the bug.
-func (c *bugsCommand) catch(binary string, from, most int) (seed int, why string, err error) {
+func catch(binary string, suite sim.Suite, from, most int) (seed int, why string, err error) {
 	for last := from + most - 1; from <= last; from = seed + 1 {
 		cmd := exec.Command(binary, "sweep", "--first", "--workers=1", fmt.Sprintf("--seeds=%d..%d", from, last),
-			"--suite="+string(c.suite()))
+			"--suite="+string(suite))
 		printed, err := cmd.Output()
 		seed, why = firstVerdict(string(printed))
 		if err != nil && seed == 0 {
@@ -261,7 +261,7 @@ func (c *bugsCommand) boardPage(plantings []*planting, rows []string, control st
 	fmt.Fprintf(&b, `## Seeds that detect the bugs
 
 Measured with `+"`tapedeck-sim bugs --starts %d --most %d`"+`.
-"Seeds to catch" counts the seeds until any check fails. With several starts, it is the median of
+"Seeds to catch" counts the seeds of the bug's suite until any check fails. With several starts, it is the median of
 sweeps from different first seeds. MISSED means that the count exceeds %d.
 
 `, max(c.Starts, 1), c.Most, c.Most)

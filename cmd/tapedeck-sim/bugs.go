@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,8 +23,6 @@ type bugsCommand struct {
 	Workers int    `help:"Number of bugs tested in parallel (default: number of cores)."`
 	Write   string `type:"path" help:"Write the report to this file. With --only or --replay, update part of it."`
 	Replay  bool   `help:"Replay each bug's scenarios instead of running seeds."`
-
-	Suite sim.Suite `help:"Part of each seed to run." enum:"faults,model,progress,contracts,all" default:"all"`
 }
 
 // bug is one file of scenarios/bugs: a change of the product's text, made at
@@ -34,8 +31,9 @@ type bug struct {
 	path   string
 	number int
 	name   string
-	seen   string   // where in the real world
-	shown  []string // scenario files that turn red with it
+	seen   string    // where in the real world
+	suite  sim.Suite // whose seeds find it
+	shown  []string  // scenario files that turn red with it
 	edits  []edit
 	cannot string // why this design cannot have it; then there is nothing else but number, name and where seen
 	binary string // set by buildShared
@@ -50,6 +48,7 @@ type edit struct{ file, text, by string }
 //	number: 2
 //	name: ack before fsync
 //	seen in: NATS 7564
+//	suite: model (optional; the default is faults)
 //	shown by: ack_waits_for_the_sync.txt
 //	file: core/replica/replica.go
 //	---- text
@@ -62,7 +61,7 @@ type edit struct{ file, text, by string }
 //
 //	cannot exist because: why not
 func parseBug(path, content string) (b bug, err error) {
-	b.path = path
+	b.path, b.suite = path, faultSuite
 	section, file := "", ""
 	var text, by strings.Builder
 	for i, line := range strings.Split(strings.TrimRight(content, "\n"), "\n") {
@@ -90,6 +89,8 @@ func parseBug(path, content string) (b bug, err error) {
 			b.name = value
 		case isField && key == "seen in":
 			b.seen = value
+		case isField && key == "suite" && slices.Contains(singleSuites, sim.Suite(value)):
+			b.suite = sim.Suite(value)
 		case isField && key == "shown by":
 			b.shown = strings.Split(value, ", ")
 		case isField && key == "cannot exist because":
@@ -126,13 +127,8 @@ func (c *bugsCommand) Run(out *output) error {
 	if c.Write != "" && len(c.Only) > 0 && c.Replay {
 		return errors.New("--replay --write updates all scenarios and cannot be combined with --only")
 	}
-	if c.Write != "" && len(c.Only) == 0 && c.suite() != allSuites {
-		return errors.New("some bugs need each suite, so --write with --suite requires --only")
-	}
 	return inTree(func(root, temp string) error { return c.run(out, root, temp) })
 }
-
-func (c *bugsCommand) suite() sim.Suite { return cmp.Or(c.Suite, allSuites) }
 
 // inTree runs do with the source tree's root and a temporary folder to build in.
 func inTree(do func(root, temp string) error) error {
@@ -162,7 +158,6 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 	var plantings []*planting
 	var rows []string
 	var failed error
-	worst := make([]int, max(c.Starts, 1)) // seeds of each start that some bug took
 	fmt.Fprint(out, boardHead)
 	c.plantAll(out, root, temp, bugs, func(p *planting) {
 		failed = errors.Join(failed, p.err)
@@ -176,14 +171,11 @@ func (c *bugsCommand) run(out *output, root, temp string) error {
 			out.worsen(sim.SafetyBroken)
 		}
 		p.printReplays(out, false)
-		for i, n := range p.seeds {
-			worst[i] = max(worst[i], n)
-		}
 	})
 	if failed != nil {
 		return failed
 	}
-	control := c.control(out, worst)
+	control := c.control(out, plantings)
 	fmt.Fprintln(out, summary(rows))
 	fmt.Fprint(out, reduced(plantings))
 	fmt.Fprintln(out, control)
@@ -214,19 +206,28 @@ func (c *bugsCommand) replay(out *output, root, temp string, bugs []bug) error {
 	return updateReport(c.Write, true, func(old string) (string, error) { return renewed(old, plantings), nil })
 }
 
-// control sweeps the product as it is over the seeds that caught the bugs.
-func (c *bugsCommand) control(out *output, worst []int) string {
-	seeds, failed := 0, 0
-	for start, n := range worst {
-		from := first(start)
-		sweep := sweepCommand{seedFlags: seedFlags{Suite: c.suite()}, Workers: c.Workers}
-		t := sweep.sweep(out, uint64(from), uint64(from+max(n, 1)-1))
-		seeds, failed = seeds+int(t.seeds), failed+len(t.failed)
-		for _, r := range t.failed {
-			out.worsen(r.Exit)
+// control runs the seeds that caught the bugs on the product as it is.
+func (c *bugsCommand) control(out *output, plantings []*planting) string {
+	type run struct {
+		suite sim.Suite
+		seed  uint64
+	}
+	isDone, failed := map[run]bool{}, 0
+	for _, p := range plantings {
+		for start, n := range p.seeds {
+			r := run{p.bug.suite, uint64(first(start) + n - 1)}
+			if n == 0 || isDone[r] {
+				continue
+			}
+			isDone[r] = true
+			sweep := sweepCommand{seedFlags: seedFlags{Suite: r.suite}, Workers: 1}
+			for _, result := range sweep.sweep(out, r.seed, r.seed).failed {
+				out.worsen(result.Exit)
+				failed++
+			}
 		}
 	}
-	return fmt.Sprintf("control   nothing planted: %d seeds, %d failed", seeds, failed)
+	return fmt.Sprintf("control   nothing planted: %d seeds, %d failed", len(isDone), failed)
 }
 
 // readBugs reads all bug files, by number; all must apply.

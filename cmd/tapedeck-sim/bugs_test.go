@@ -58,7 +58,7 @@ func TestCatchCountsTheFirstDecidedFailure(t *testing.T) {
 		if err := os.WriteFile(simulator, []byte("#!/bin/sh\n"+c.script+"\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		seed, _, err := (&bugsCommand{}).catch(simulator, 1, 9)
+		seed, _, err := catch(simulator, faultSuite, 1, 9)
 		if seed != c.seed || (err != nil) != c.fails {
 			t.Errorf("%s: seed %d, %v; want seed %d", c.name, seed, err, c.seed)
 		}

@@ -48,6 +48,8 @@ const (
 	allSuites  sim.Suite = "all"
 )
 
+var singleSuites = []sim.Suite{faultSuite, "model", "progress", "contracts"}
+
 func (c *seedFlags) suite() sim.Suite { return cmp.Or(c.Suite, faultSuite) }
 
 func (c *seedFlags) hasFaultRun() bool { return c.suite() == faultSuite || c.suite() == allSuites }

@@ -30,7 +30,7 @@ func TestAllSuitesRunWhatEachRunsAlone(t *testing.T) {
 		return r
 	}
 	var sum uint64
-	for _, suite := range []sim.Suite{faultSuite, "model", "progress", "contracts"} {
+	for _, suite := range singleSuites {
 		r := run(suite)
 		sum += r.Events
 		if hasFaults := r.UnderFaults > 0; hasFaults != (suite == faultSuite) {

@@ -108,15 +108,15 @@ func (r refusing) PublishBatch(context.Context, *tapedeckv1.PublishBatchRequest,
 }
 
 func TestCopiesAreComparedWhereBothStart(t *testing.T) {
-	at := func(o model.Offset, payload uint64) stored {
-		return stored{LogMessage: checker.LogMessage{Offset: o, Payload: payload}}
+	at := func(o model.Offset, payload uint64) checker.LogMessage {
+		return checker.LogMessage{Offset: o, Payload: payload}
 	}
-	a := []stored{at(1, 1), at(2, 2), at(3, 3)}
+	a := []checker.LogMessage{at(1, 1), at(2, 2), at(3, 3)}
 	for _, c := range []struct {
-		b    []stored
+		b    []checker.LogMessage
 		same bool
 	}{
-		{a, true}, {a[1:], true}, {a[:2], false}, {nil, false}, {[]stored{at(2, 2), at(3, 4)}, false},
+		{a, true}, {a[1:], true}, {a[:2], false}, {nil, false}, {[]checker.LogMessage{at(2, 2), at(3, 4)}, false},
 	} {
 		if _, same := sameWhereBoth(a, c.b); same != c.same {
 			t.Errorf("%v and %v: same %v", a, c.b, same)

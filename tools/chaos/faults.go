@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,16 +25,8 @@ type nemesis struct {
 	c    *harness.Cluster
 	full *harness.Node // the node on a small file system; nil: none
 
-	kinds     []fault
-	counts    map[string]int
-	failovers []time.Duration
-	rebuilds  []rebuild
-}
-
-// rebuild is one copy of a node's data from the others.
-type rebuild struct {
-	bytes int64
-	took  time.Duration
+	kinds  []fault
+	counts map[string]int
 }
 
 // fault is one thing that may happen. It leaves the cluster as it found it:
@@ -95,26 +86,6 @@ func (n *nemesis) between(from, to time.Duration) time.Duration {
 	return from + time.Duration(n.RNG.Int64N(int64(to-from)))
 }
 
-// crash kills a node and returns what measures the failover once enough time
-// has passed.
-func (n *nemesis) crash(ctx context.Context, x *harness.Node) (measure func()) {
-	led := n.c.LedBy(ctx, topicName, x.ID)
-	at := time.Since(n.l.began)
-	x.Kill()
-	n.Say("kill -9 %s, leader of the partitions %v", x.ID, led)
-	return func() {
-		if len(led) == 0 {
-			return
-		}
-		longest := time.Duration(0)
-		for _, p := range led {
-			longest = max(longest, n.l.gapAfter(p, at))
-		}
-		n.Say("failover of %s: %d ms without a publish", x.ID, longest.Milliseconds())
-		n.failovers = append(n.failovers, longest)
-	}
-}
-
 func (n *nemesis) killOne(ctx context.Context) error {
 	x := n.pick()
 	for range 3 { // leaders are more interesting
@@ -123,18 +94,15 @@ func (n *nemesis) killOne(ctx context.Context) error {
 		}
 		x = n.pick()
 	}
-	measure := n.crash(ctx, x)
+	n.Say("kill -9 %s", x.ID)
+	x.Kill()
 	// Back at once, or only after the others have gone on without it.
 	down := n.between(0, 200*time.Millisecond)
 	if n.RNG.IntN(3) > 0 {
 		down = n.between(2*time.Second, 6*time.Second)
 	}
 	harness.Sleep(ctx, down)
-	if err := n.restore(ctx, x); err != nil {
-		return err
-	}
-	measure()
-	return nil
+	return n.restore(ctx, x)
 }
 
 // restore starts a node and waits until every partition takes publishes.
@@ -190,55 +158,32 @@ func (n *nemesis) wipeOne(ctx context.Context) error {
 	return n.rebuildOne(ctx, n.pick())
 }
 
-// rebuildOne kills a node, removes its data, starts it and waits until it is
-// whole.
+// rebuildOne kills a node, removes its data, starts it and waits until it is whole.
 func (n *nemesis) rebuildOne(ctx context.Context, x *harness.Node) error {
-	s, err := n.c.Describe(ctx)
+	return n.replace(ctx, x, func() error {
+		x.Kill()
+		n.Say("rm -r the data of %s", x.ID)
+		harness.Sleep(ctx, n.between(0, 2*time.Second))
+		return x.Wipe()
+	})
+}
+
+// replace calls lose, which leaves a node stopped and without data, starts the node and waits until it is whole.
+func (n *nemesis) replace(ctx context.Context, x *harness.Node, lose func() error) error {
+	before, err := n.c.Describe(ctx)
 	if err != nil {
 		return err
 	}
-	x.Kill()
-	if err := x.Wipe(); err != nil {
+	if err := lose(); err != nil {
 		return err
 	}
-	n.Say("rm -r the data of %s", x.ID)
-	harness.Sleep(ctx, n.between(0, 2*time.Second))
-	return n.replace(ctx, []*harness.Node{x}, map[string]harness.Identity{x.ID: harness.IdentityOf(s, x.ID)})
-}
-
-// replace starts wiped nodes and waits until they are whole.
-func (n *nemesis) replace(ctx context.Context, lost []*harness.Node, gone map[string]harness.Identity) error {
-	began := time.Now()
-	for _, y := range lost {
-		if err := y.Start(ctx); err != nil {
-			return err
-		}
-		if y == n.full { // has no room for the old and the new
-			if err := y.RemoveAside(); err != nil {
-				return err
-			}
-		}
-	}
-	if err := n.c.AwaitWhole(ctx, wholePatience, gone); err != nil {
+	if err := x.Start(ctx); err != nil {
 		return err
 	}
-	for _, y := range lost {
-		if err := y.RemoveAside(); err != nil {
-			return err
-		}
+	if err := x.RemoveAside(); err != nil { // a small disk has no room for the old and the new
+		return err
 	}
-	r := rebuild{took: time.Since(began)}
-	for _, y := range lost {
-		r.bytes += harness.FolderBytes(filepath.Join(y.Data, "segments"))
-	}
-	n.rebuilds = append(n.rebuilds, r)
-	n.Say("fully replicated after %v: %s copied, %s/s", r.took.Round(10*time.Millisecond),
-		harness.Size(r.bytes), harness.Size(r.speed()))
-	return nil
-}
-
-func (r rebuild) speed() int64 {
-	return int64(float64(r.bytes) / max(r.took.Seconds(), 0.001))
+	return n.c.AwaitWhole(ctx, wholePatience, map[string]harness.Identity{x.ID: harness.IdentityOf(before, x.ID)})
 }
 
 // spareTail is how much of the journal's end is left alone by flips: the last
@@ -254,11 +199,10 @@ func (n *nemesis) flipOne(ctx context.Context) error {
 		return err
 	}
 	x := n.pick()
-	s, err := n.c.Describe(ctx)
-	if err != nil {
-		return err
-	}
-	gone := map[string]harness.Identity{x.ID: harness.IdentityOf(s, x.ID)}
+	return n.replace(ctx, x, func() error { return n.flipAndDiscard(ctx, x) })
+}
+
+func (n *nemesis) flipAndDiscard(ctx context.Context, x *harness.Node) error {
 	if err := x.Stop(); err != nil {
 		return err
 	}
@@ -277,18 +221,12 @@ func (n *nemesis) flipOne(ctx context.Context) error {
 		}
 		n.counts["flip refused"]++
 		n.Say("flipped a bit in %s of %s: it refuses to start", where, x.ID)
-		if err := n.setAside(ctx, x, p); err != nil {
-			return err
-		}
-		return n.replace(ctx, []*harness.Node{x}, gone)
+		return n.setAside(ctx, x, p)
 	}
 	n.Say("flipped a bit in %s of %s: it starts", where, x.ID)
 	harness.Sleep(ctx, n.between(time.Second, 3*time.Second))
 	x.Kill()
-	if err := x.Wipe(); err != nil {
-		return err
-	}
-	return n.replace(ctx, []*harness.Node{x}, gone)
+	return x.Wipe()
 }
 
 // setAside does what a node that refused its folder says is to be done. What was
@@ -297,9 +235,9 @@ func (n *nemesis) setAside(ctx context.Context, x *harness.Node, p *harness.Proc
 	if !strings.Contains(p.LastWords(), "tapedeck node rebuild --data "+x.Data) {
 		return fmt.Errorf("%s refuses to start without recovery advice: %s", x.ID, p.LastWords())
 	}
-	out, err := exec.CommandContext(ctx, n.c.Bin, "node", "rebuild", "--data", x.Data, "--yes").CombinedOutput()
+	out, err := harness.NewCLI(n.c.Bin).Run(ctx, "node rebuild --yes --data "+x.Data, "")
 	if err != nil {
-		return fmt.Errorf("node rebuild of %s: %w\n%s", x.ID, err, out)
+		return err
 	}
 	if aside, err := x.Aside(); err != nil || len(aside) == 0 {
 		return fmt.Errorf("node rebuild set nothing of %s aside: %s", x.ID, out)

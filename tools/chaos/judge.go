@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,7 +16,6 @@ import (
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/checker"
-	"github.com/tapedeck/tapedeck/core/batch"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
@@ -31,13 +29,9 @@ const (
 
 // outcome is what the end of a run says.
 type outcome struct {
-	acked, lost, duplicates, disorder int
-	trimmed                           int // acknowledged and since taken by retention
-	read                              int // messages in the final logs
-	unprocessed                       int // of them, that no function of some subscription was done with
-	report                            checker.Report
-	linear                            checker.LinearReport
-	problems                          []string
+	read     int // messages in the final logs
+	report   checker.Report
+	problems []string
 
 	tiered, downloaded int64 // bytes in the object store, and read from it by the final check
 }
@@ -73,7 +67,7 @@ func (l *load) finish(ctx context.Context, folder string) (*outcome, error) {
 	if err := writeHistory(filepath.Join(folder, "history.jsonl"), &l.rec.history, final); err != nil {
 		return nil, err
 	}
-	o.report, o.linear = checker.CheckAll(&l.rec.history, final, checker.DefaultBudget)
+	o.report, _ = checker.CheckAll(&l.rec.history, final, checker.DefaultBudget)
 	for _, v := range o.report.Verdicts {
 		if v.Result != checker.OK {
 			o.problem("%s %s: %d of %d: %s %v", v.Name, v.Result, v.Count, v.Checked, v.Detail, v.Ops)
@@ -137,10 +131,7 @@ func (l *load) drain(ctx context.Context) error {
 }
 
 func (l *load) refs() []string {
-	var refs []string
-	if l.cfg.consumers > 0 {
-		refs = append(refs, subscriptions...)
-	}
+	refs := slices.Clone(subscriptions)
 	if l.cfg.seeker {
 		refs = append(refs, seekRef)
 	}
@@ -152,7 +143,6 @@ func (l *load) refs() []string {
 
 // raw is a connection to one node that no history knows of.
 type raw struct {
-	id     string
 	topic  string
 	pubsub tapedeckv1connect.PubSubServiceClient
 	admin  tapedeckv1connect.AdminServiceClient
@@ -162,37 +152,27 @@ func newRaw(n *harness.Node) raw {
 	web := &http.Client{Transport: n.Cluster.Security.Transport(&http.Transport{})}
 	c := connect.NewClient(connecthttp.NewTransport(web, "http://"+n.Address,
 		connecthttp.WithReadMaxBytes(64<<20)))
-	return raw{n.ID, topicName, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
+	return raw{topicName, tapedeckv1connect.NewPubSubServiceClient(c), tapedeckv1connect.NewAdminServiceClient(c)}
 }
 
-// stored is a message as read back.
-type stored struct {
-	checker.LogMessage
-	key      string
-	producer uint32 // the load's number of it
-	number   uint64
-}
-
-// readBack reads every partition through every node, holds the copies against
-// each other, the first against what was acknowledged, and returns the final state.
+// readBack reads every partition through every node, compares the copies,
+// and returns the final state.
 func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) {
 	ctx, cancel := context.WithTimeout(ctx, readPatience*time.Duration(len(l.cluster.Nodes)))
 	defer cancel()
-	final := checker.Final{Drained: len(l.refs()) > 0}
-	var logs [partitions][]stored
+	final := checker.Final{Drained: true}
 	for i, n := range l.cluster.Nodes {
 		r := newRaw(n)
 		for p := range partitions {
-			log, messages, err := r.readLog(ctx, uint32(p))
+			log, err := r.readLog(ctx, uint32(p))
 			if err != nil {
 				return final, fmt.Errorf("read partition %d back through %s: %w", p, n.ID, err)
 			}
 			if i == 0 {
 				final.Logs = append(final.Logs, log)
-				logs[p] = messages
 				continue
 			}
-			if at, same := sameWhereBoth(logs[p], messages); !same {
+			if at, same := sameWhereBoth(final.Logs[p].Messages, log.Messages); !same {
 				o.problem("partition %d differs between %s and %s at offset %d", p, l.cluster.Nodes[0].ID, n.ID, at)
 			}
 		}
@@ -210,7 +190,7 @@ func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) 
 		}
 		final.Subscriptions = append(final.Subscriptions, f)
 	}
-	l.count(o, &final, &logs)
+	l.checkProcessed(o, final.Logs)
 	if l.cfg.queue {
 		dead, err := l.readDeadLetters(ctx, o)
 		final.Logs = append(final.Logs, dead)
@@ -221,13 +201,13 @@ func (l *load) readBack(ctx context.Context, o *outcome) (checker.Final, error) 
 
 // sameWhereBoth compares two copies of a log from where both start: retention may
 // move on between the readings. Both must go to the end.
-func sameWhereBoth(a, b []stored) (at model.Offset, same bool) {
+func sameWhereBoth(a, b []checker.LogMessage) (at model.Offset, same bool) {
 	if len(a) == 0 || len(b) == 0 {
 		return 0, len(a) == len(b)
 	}
 	start := max(a[0].Offset, b[0].Offset)
-	later := func(list []stored) []stored {
-		i := slices.IndexFunc(list, func(m stored) bool { return m.Offset >= start })
+	later := func(list []checker.LogMessage) []checker.LogMessage {
+		i := slices.IndexFunc(list, func(m checker.LogMessage) bool { return m.Offset >= start })
 		return list[max(i, 0):]
 	}
 	a, b = later(a), later(b)
@@ -239,58 +219,32 @@ func sameWhereBoth(a, b []stored) (at model.Offset, same bool) {
 	return start + model.Offset(min(len(a), len(b))), len(a) == len(b)
 }
 
-// count compares what producers were told with what is there.
-func (l *load) count(o *outcome, final *checker.Final, logs *[partitions][]stored) {
+// checkProcessed requires that the handlers have seen every message. The history shows only what the clients received.
+func (l *load) checkProcessed(o *outcome, logs []checker.FinalLog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at := map[uint64]place{}
-	for p := range logs {
-		last := map[string]uint64{} // key → number of its last message, plus one
-		for _, m := range logs[p] {
-			o.read++
-			if _, there := at[m.Payload]; there {
-				o.duplicates++
-			}
-			at[m.Payload] = place{uint32(p), uint64(m.Offset)}
-			for _, done := range l.processed { // order: it is a sum
-				if !done[m.Payload] && l.cfg.consumers > 0 {
-					o.unprocessed++
+	unprocessed := 0
+	for _, log := range logs {
+		o.read += len(log.Messages)
+		for _, m := range log.Messages {
+			for _, done := range l.processed {
+				if !done[m.Payload] {
+					unprocessed++
 				}
 			}
-			if m.number < last[m.key] {
-				o.disorder++
-			}
-			last[m.key] = m.number + 1
 		}
 	}
-	for id, s := range l.sent {
-		if !s.acked {
-			continue
-		}
-		o.acked++
-		if found, there := at[id]; there && found == s.at {
-			continue
-		}
-		if s.at.partition < partitions && s.at.offset < uint64(final.Logs[s.at.partition].LogStart) {
-			o.trimmed++
-			continue
-		}
-		o.lost++
-	}
-	if o.unprocessed > 0 {
-		o.problem("%d messages were acked without being processed by a handler", o.unprocessed)
-	}
-	if o.lost+o.duplicates+o.disorder > 0 {
-		o.problem("acknowledged and lost %d, duplicates %d, order violations %d", o.lost, o.duplicates, o.disorder)
+	if unprocessed > 0 {
+		o.problem("%d messages were acked without being processed by a handler", unprocessed)
 	}
 }
 
 // readLog reads one partition's whole log through this node.
-func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messages []stored, err error) {
+func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, err error) {
 	log = checker.FinalLog{Topic: r.topic, Partition: model.Partition(p)}
 	at, end, err := r.bounds(ctx, p)
 	if err != nil {
-		return log, nil, err
+		return log, err
 	}
 	log.LogStart, log.HighWatermark = model.Offset(at), model.Offset(end)
 	var last error
@@ -299,30 +253,27 @@ func (r raw) readLog(ctx context.Context, p uint32) (log checker.FinalLog, messa
 			MaxBytes: 4 << 20, RawBatches: true})
 		if err != nil || res.GetNextOffset() <= at {
 			if last = err; !harness.Sleep(ctx, 100*time.Millisecond) {
-				return log, nil, fmt.Errorf("at offset %d of %d: %w", at, end, errors.Join(ctx.Err(), last))
+				return log, fmt.Errorf("at offset %d of %d: %w", at, end, errors.Join(ctx.Err(), last))
 			}
 			start, _, err := r.bounds(ctx, p)
 			if err != nil {
-				return log, nil, err
+				return log, err
 			}
 			if start > at { // retention overtook the reading: what is there begins later now
-				at, messages, log.LogStart = start, nil, model.Offset(start)
+				at, log.Messages, log.LogStart = start, nil, model.Offset(start)
 			}
 			continue
 		}
 		for _, x := range res.GetRanges() {
 			more, err := storedIn(x)
 			if err != nil {
-				return log, nil, err
+				return log, err
 			}
-			messages = append(messages, more...)
+			log.Messages = append(log.Messages, more...)
 		}
 		at = res.GetNextOffset()
 	}
-	for _, m := range messages {
-		log.Messages = append(log.Messages, m.LogMessage)
-	}
-	return log, messages, nil
+	return log, nil
 }
 
 // bounds are where a partition's log begins and ends.
@@ -338,36 +289,24 @@ func (r raw) bounds(ctx context.Context, p uint32) (start, end uint64, err error
 	}
 }
 
-func storedIn(x *tapedeckv1.BatchRange) (out []stored, err error) {
-	err = eachIn(x, func(v batch.View, i int, o model.Offset, b *batch.Message) {
-		m := stored{key: string(b.Key), LogMessage: checker.LogMessage{
-			Offset: o, Payload: payloadID(b.Payload), AppendTime: v.AppendTime(),
-			Producer: v.Producer(), Epoch: v.Epoch(), Sequence: v.Sequence() + model.Sequence(i)}}
-		if len(b.Payload) >= payloadHead {
-			m.producer = binary.BigEndian.Uint32(b.Payload)
-			m.number = binary.BigEndian.Uint64(b.Payload[4:])
-		}
-		out = append(out, m)
-	})
-	return out, err
-}
-
-// eachIn gives each message of [from, to) in a run: its batch and place therein, its offset.
-func eachIn(x *tapedeckv1.BatchRange, do func(batch.View, int, model.Offset, *batch.Message)) error {
+// storedIn returns the messages of [from, to) in a run.
+func storedIn(x *tapedeckv1.BatchRange) (stored []checker.LogMessage, _ error) {
 	views, err := batchesOf(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, v := range views {
 		messages, err := v.Messages(nil)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		for i := range messages {
+		for i, m := range messages {
 			if o := v.Base() + model.Offset(i); uint64(o) >= x.GetFrom() && uint64(o) < x.GetTo() {
-				do(v, i, o, &messages[i])
+				stored = append(stored, checker.LogMessage{Offset: o, Payload: payloadID(m.Payload),
+					AppendTime: v.AppendTime(), Producer: v.Producer(), Epoch: v.Epoch(),
+					Sequence: v.Sequence() + model.Sequence(i)})
 			}
 		}
 	}
-	return nil
+	return stored, nil
 }

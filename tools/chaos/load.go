@@ -24,65 +24,48 @@ import (
 
 // Shape of the load.
 const (
-	topicName  = "orders"
-	partitions = 6
-	keysEach   = 5 // keys of each producer
-	callTime   = 10 * time.Second
+	topicName   = "orders"
+	partitions  = 6
+	producers   = 4
+	keysEach    = 5   // keys of each producer
+	defaultSize = 400 // bytes of payload, on average
+	consumers   = 2   // members of each subscription
+	callTime    = 10 * time.Second
 	// sessionTimeout is short, so that a member that is gone is noticed in a run.
 	sessionTimeout = 5 * time.Second
 )
 
 // loadConfig is how much is published and read.
 type loadConfig struct {
-	producers int
-	rate      int // messages per second, all producers together; 0: as fast as it goes
+	rate      int // messages per second, all producers together
 	size      int // bytes of payload, on average
 	replicas  uint32
 	retention uint64 // bytes per partition; 0: all is kept
-	consumers int    // members of each subscription
 	seeker    bool   // a third subscription is rewound now and then
-	reader    bool
-	restarts  bool // clients end and come back
-	queue     bool // add the shared and the filtered subscription of queue.go
+	restarts  bool   // clients end and come back
+	queue     bool   // add the shared and the filtered subscription of queue.go
 
 	localRetention *durationpb.Duration // nil: nothing is evicted
-
-	onMessage func(subscription string, m *client.Message) // called by every handler; may be nil
 }
 
 var subscriptions = []string{topicName + "/billing", topicName + "/audit"}
 
 const seekRef = topicName + "/replay"
 
-// place is where a message was acknowledged to be.
-type place struct {
-	partition uint32
-	offset    uint64
-}
-
-// sentMessage is what the load knows of one message that a producer called.
-type sentMessage struct {
-	at    place
-	acked bool
-}
-
-// load publishes to and reads from a cluster, and remembers what it was promised.
+// load publishes to and reads from a cluster, and records its calls.
 type load struct {
 	cfg     loadConfig
 	rec     *recorder
 	cluster *harness.Cluster
-	began   time.Time
 	seed    uint64
 
 	mu       sync.Mutex
-	sent     map[uint64]sentMessage // by payload id
-	ackTimes [partitions][]time.Duration
+	lastAcks [partitions]time.Time
 	failures map[string]int // of publishes, by reason
 	// processed are the payload ids that each subscription's functions were done with.
 	processed map[string]map[uint64]bool
 
 	acked, failed, delivered atomic.Int64
-	lastAck                  atomic.Int64 // nanoseconds since began
 
 	stopWriters, stopReaders context.CancelFunc
 	writers, readers         sync.WaitGroup
@@ -90,11 +73,10 @@ type load struct {
 
 func newLoad(cfg loadConfig, c *harness.Cluster, seed uint64) *load {
 	l := &load{cfg: cfg, rec: newRecorder(), cluster: c, seed: seed,
-		sent: map[uint64]sentMessage{}, failures: map[string]int{}, processed: map[string]map[uint64]bool{}}
+		failures: map[string]int{}, processed: map[string]map[uint64]bool{}}
 	for _, ref := range subscriptions {
 		l.processed[ref] = map[uint64]bool{}
 	}
-	l.began = l.rec.began
 	return l
 }
 
@@ -167,10 +149,10 @@ func (l *load) start() {
 	writing, stopWriters := context.WithCancel(context.Background())
 	reading, stopReaders := context.WithCancel(context.Background())
 	l.stopWriters, l.stopReaders = stopWriters, stopReaders
-	for i := range l.cfg.producers {
+	for i := range producers {
 		l.writers.Go(func() { l.produce(writing, i) })
 	}
-	for i := range l.cfg.consumers {
+	for i := range consumers {
 		for k, ref := range subscriptions {
 			l.readers.Go(func() { l.consume(reading, ref, 10*k+i) })
 		}
@@ -184,10 +166,8 @@ func (l *load) start() {
 			l.readers.Go(func() { l.consume(reading, ref, 100+i) })
 		}
 	}
-	if l.cfg.reader {
-		l.writers.Go(func() { l.read(writing) })
-		l.writers.Go(func() { l.look(writing) })
-	}
+	l.writers.Go(func() { l.read(writing) })
+	l.writers.Go(func() { l.look(writing) })
 }
 
 // rng is an actor's own source.
@@ -239,19 +219,15 @@ func (w *writer) publish(ctx context.Context, p *client.Producer) {
 	const tick = 5 * time.Millisecond
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	perTick, due := float64(w.l.cfg.rate)/float64(w.l.cfg.producers)*tick.Seconds(), 0.0
+	perTick, due := float64(w.l.cfg.rate)/producers*tick.Seconds(), 0.0
 	for ctx.Err() == nil {
-		if w.l.cfg.rate > 0 {
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-				return
-			}
-			// After a stall the rate is not made up for.
-			due = min(due+perTick, 50+perTick)
-		} else {
-			due = 1
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
 		}
+		// After a stall the rate is not made up for.
+		due = min(due+perTick, 50+perTick)
 		for ; due >= 1; due-- {
 			if !w.one(ctx, p) {
 				return
@@ -266,10 +242,6 @@ func (w *writer) one(ctx context.Context, p *client.Producer) bool {
 	key := fmt.Sprintf("p%d-k%d", w.number, w.rng.IntN(keysEach))
 	payload := payloadOf(w.rng, w.number, w.next, l.cfg.size)
 	w.next++
-	id := payloadID(payload)
-	l.mu.Lock()
-	l.sent[id] = sentMessage{}
-	l.mu.Unlock()
 	m := &client.Message{Key: []byte(key), Payload: payload}
 	if l.cfg.queue {
 		m.Attributes = attributesFor(w.next)
@@ -280,14 +252,9 @@ func (w *writer) one(ctx context.Context, p *client.Producer) bool {
 			l.note(reasonOf(err))
 			return
 		}
-		at := time.Since(l.began)
 		l.acked.Add(1)
-		l.lastAck.Store(int64(at))
 		l.mu.Lock()
-		l.sent[id] = sentMessage{at: place{r.Partition, r.Offset}, acked: true}
-		if int(r.Partition) < partitions {
-			l.ackTimes[r.Partition] = append(l.ackTimes[r.Partition], at)
-		}
+		l.lastAcks[r.Partition] = time.Now()
 		l.mu.Unlock()
 	})
 	return err == nil
@@ -349,9 +316,6 @@ func (l *load) consumeLife(ctx context.Context, ref, member string, rng *rand.Ra
 	}
 	_ = s.Run(ctx, func(_ context.Context, m *client.Message) error {
 		l.delivered.Add(1)
-		if l.cfg.onMessage != nil {
-			l.cfg.onMessage(ref, m)
-		}
 		if ref == sharedRef && shouldNack(m) {
 			m.Nack(0)
 		}
@@ -430,39 +394,13 @@ func (l *load) look(ctx context.Context) {
 // awaitProgress waits until messages that were published after this call are
 // acknowledged in every partition.
 func (l *load) awaitProgress(ctx context.Context, within time.Duration) error {
-	since := time.Since(l.began)
+	since := time.Now()
 	return l.cluster.Await(ctx, within, func(context.Context) error {
-		if waiting := l.silentSince(since); len(waiting) > 0 {
-			return fmt.Errorf("no publish to the partitions %v was acknowledged", waiting)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if p := slices.IndexFunc(l.lastAcks[:], since.After); p >= 0 {
+			return fmt.Errorf("no publish to partition %d was acknowledged", p)
 		}
 		return nil
 	})
-}
-
-// silentSince lists partitions without an acknowledgement since a moment.
-func (l *load) silentSince(since time.Duration) (silent []int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for p := range l.ackTimes {
-		if n := len(l.ackTimes[p]); n == 0 || l.ackTimes[p][n-1] < since {
-			silent = append(silent, p)
-		}
-	}
-	return silent
-}
-
-// gapAfter is the longest time without an acknowledged publish to a partition
-// that began about a moment.
-func (l *load) gapAfter(partition uint32, at time.Duration) time.Duration {
-	l.mu.Lock()
-	times := slices.Clone(l.ackTimes[partition])
-	l.mu.Unlock()
-	const about = time.Second
-	longest := time.Duration(0)
-	for i := 1; i < len(times); i++ {
-		if times[i-1] > at-about/5 && times[i-1] < at+about {
-			longest = max(longest, times[i]-times[i-1])
-		}
-	}
-	return longest
 }

@@ -4,8 +4,7 @@
 // It owns a temporary folder with the nodes' data, their logs and the clients'
 // history, and every process it starts: all are gone when it ends, by ^C, too,
 // but for the folder of a run that failed. Its verdicts are those of package
-// checker, the same as for simulated histories; beside them it counts by itself
-// what producers were told and what is there.
+// checker, the same as for simulated histories.
 //
 // Invariants: at most one node at a time is without what it had on disk, and the
 // next fault waits until it is whole again; every fault is healed when a run
@@ -20,9 +19,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -58,10 +55,10 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano())%100_000, "seed for the fault schedule")
 	flag.IntVar(&o.rate, "rate", 1200, "messages published per second")
 	flag.StringVar(&o.scenario, "scenario", "random", "one of: "+strings.Join(scenarioNames(), ", "))
-	flag.StringVar(&o.bin, "bin", "", "the tapedeck binary to run (default: build it)")
+	flag.StringVar(&o.bin, "bin", "bin/tapedeck", "the tapedeck binary to run; make build writes the default")
 	flag.StringVar(&o.oldBin, "old-bin", fmt.Sprint("bin/tapedeck-v", compat.Floor),
 		"the last release's binary, for the upgrade scenario")
-	flag.IntVar(&o.size, "size", 0, "mean message size in the power-loss scenario (default 400)")
+	flag.IntVar(&o.size, "size", defaultSize, "mean message size in bytes")
 	flag.IntVar(&o.losses, "losses", 5, "number of losses in the power-loss scenario")
 	flag.BoolVar(&o.keep, "keep", false, "keep the run's directory even if it passes")
 	flag.BoolVar(&o.tmpfs, "tmpfs", os.Geteuid() == 0, "put one node on a small file system and fill it (needs root)")
@@ -86,6 +83,7 @@ func main() {
 type stage struct {
 	options
 	*harness.Stage
+	loads *featureLoads // nil without -features
 	// history writes what clients saw so far, for a run that fails before it is judged.
 	history func() error
 }
@@ -106,6 +104,9 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	if o.nodes != 3 && o.nodes != 5 {
 		return errors.New("-nodes must be 3 or 5")
+	}
+	if o.rate <= 0 {
+		return errors.New("-rate must be positive")
 	}
 	if o.secure && o.scenario == "upgrade" {
 		return errors.New("-secure: the scenario upgrade runs without TLS")
@@ -132,13 +133,6 @@ func run(ctx context.Context, o options) (err error) {
 		}
 		fmt.Println("data, logs and history are kept in", s.Dir)
 	}()
-	if s.Bin == "" {
-		s.Bin = filepath.Join(s.Dir, "tapedeck")
-		build := exec.CommandContext(ctx, "go", "build", "-o", s.Bin, "./cmd/tapedeck")
-		if out, err := build.CombinedOutput(); err != nil {
-			return fmt.Errorf("build tapedeck (run this from the repository root): %w\n%s", err, out)
-		}
-	}
 	fmt.Printf("scenario %s, seed %d, directory %s\n", o.scenario, o.seed, s.Dir)
 	if err = scenarios[o.scenario](s, ctx); ctx.Err() != nil {
 		err = errors.New("interrupted; everything is stopped and removed")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,10 +37,7 @@ func (s *stage) powerLoss(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := s.steady(s.nodes, 2)
-	cfg.queue = true
-	cfg.size = cmp.Or(s.size, cfg.size)
-	n, err := s.begin(ctx, c, cfg)
+	n, err := s.begin(ctx, c, loadConfig{queue: true})
 	if err != nil {
 		return err
 	}

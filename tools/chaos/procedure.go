@@ -17,7 +17,7 @@ type procedureStep struct {
 // runProcedure starts the cluster and runs steps under load. The cluster must be whole after each step, and
 // no publish may fail.
 func (s *stage) runProcedure(ctx context.Context, c *harness.Cluster, steps []procedureStep) error {
-	n, err := s.begin(ctx, c, s.steady(s.nodes, 2))
+	n, err := s.begin(ctx, c, loadConfig{})
 	if err != nil {
 		return err
 	}

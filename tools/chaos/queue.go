@@ -67,7 +67,7 @@ func (l *load) defineQueue(ctx context.Context, c *client.Client) error {
 func (l *load) readDeadLetters(ctx context.Context, o *outcome) (checker.FinalLog, error) {
 	r := newRaw(l.cluster.Nodes[0])
 	r.topic = deadLetterTopic
-	log, _, err := r.readLog(ctx, 0)
+	log, err := r.readLog(ctx, 0)
 	if err != nil {
 		return log, fmt.Errorf("read the dead letters: %w", err)
 	}

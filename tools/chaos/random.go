@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
 )
@@ -37,24 +40,13 @@ func (s *stage) random(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(s.nodes), consumers: 2,
-		seeker: true, reader: true, restarts: true, queue: s.features}
-	s.configureTiering(c, &cfg)
-	var loads *featureLoads
-	if s.features {
-		if loads, err = configureFeatures(s.Stage, c); err != nil {
-			return err
-		}
-	}
+	cfg := loadConfig{seeker: true, restarts: true, queue: s.features}
 	if small != "" {
 		c.Nodes[len(c.Nodes)-1].Data = filepath.Join(small, "data")
 		// The small disk must hold what is not yet dropped.
 		cfg.retention = 8 << 20
 	}
 	n, err := s.begin(ctx, c, cfg)
-	if err == nil && s.features {
-		err = loads.Start(ctx)
-	}
 	if err != nil {
 		return err
 	}
@@ -63,31 +55,29 @@ func (s *stage) random(ctx context.Context) error {
 	}
 	breaking, cancel := context.WithTimeout(ctx, s.time)
 	defer cancel()
-	if err = n.run(breaking); err == nil && s.features {
-		err = loads.Finish(ctx)
-	}
-	if err != nil {
+	if err := n.run(breaking); err != nil {
 		return err
 	}
 	return n.end(ctx)
 }
 
-// steady is a load without clients that end.
-func (s *stage) steady(replicas, consumers int) loadConfig {
-	return loadConfig{producers: 4, rate: s.rate, size: 400, replicas: uint32(replicas), consumers: consumers,
-		reader: true}
-}
-
-// begin starts nodes and load, and waits until messages flow.
-func (s *stage) begin(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*nemesis, error) {
+// begin applies the command line's options, starts the nodes and the loads, and waits until messages flow.
+func (s *stage) begin(ctx context.Context, c *harness.Cluster, cfg loadConfig) (_ *nemesis, err error) {
+	cfg.rate = s.rate
+	cfg.size = cmp.Or(s.size, defaultSize)
+	cfg.replicas = uint32(s.nodes)
+	if s.tiered {
+		c.Flags = append(c.Flags, "--object-store", "file://"+filepath.Join(s.Dir, "objects"))
+		cfg.localRetention = durationpb.New(tieredLocalRetention)
+	}
+	if s.features {
+		if s.loads, err = configureFeatures(s.Stage, c); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.Start(ctx); err != nil {
 		return nil, err
 	}
-	return s.load(ctx, c, cfg)
-}
-
-// load starts a load on a running cluster and waits until messages flow.
-func (s *stage) load(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*nemesis, error) {
 	l := newLoad(cfg, c, s.seed)
 	if err := l.define(ctx); err != nil {
 		return nil, err
@@ -96,7 +86,12 @@ func (s *stage) load(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*
 	l.start()
 	s.Defer(func() { l.stopWriters(); l.stopReaders() })
 	s.Say("%d nodes, %d partitions of %d replicas, %d producers at %d messages/s", len(c.Nodes), partitions,
-		cfg.replicas, cfg.producers, cfg.rate)
+		cfg.replicas, producers, cfg.rate)
+	if s.features {
+		if err := s.loads.Start(ctx); err != nil {
+			return nil, err
+		}
+	}
 	kinds := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
 		return s.faults != "" && !slices.Contains(strings.Split(s.faults, ","), f.name)
 	})
@@ -105,6 +100,11 @@ func (s *stage) load(ctx context.Context, c *harness.Cluster, cfg loadConfig) (*
 
 // end heals, stops the load, judges and prints.
 func (n *nemesis) end(ctx context.Context) error {
+	if n.features {
+		if err := n.loads.Finish(ctx); err != nil {
+			return err
+		}
+	}
 	if err := n.c.AwaitWhole(ctx, wholePatience, nil); err != nil {
 		return err
 	}
@@ -144,28 +144,9 @@ func (n *nemesis) print(o *outcome) {
 	if len(kinds) > 0 {
 		fmt.Println("faults:", strings.Join(kinds, ", "))
 	}
-	fmt.Printf("acknowledged %d · lost %d · duplicates %d · order violations %d\n",
-		o.acked, o.lost, o.duplicates, o.disorder)
-	if o.trimmed > 0 {
-		fmt.Printf("deleted by retention: %d\n", o.trimmed)
-	}
-	fmt.Printf("not acknowledged %d %v, delivered to subscribers %d, in the logs %d\n",
-		l.failed.Load(), l.failures, l.delivered.Load(), o.read)
+	fmt.Printf("acknowledged %d, not acknowledged %d %v, delivered to subscribers %d, in the logs %d\n",
+		l.acked.Load(), l.failed.Load(), l.failures, l.delivered.Load(), o.read)
 	fmt.Printf("errors returned: %v; calls recorded: %d, of which on the default transport: %d\n",
 		l.rec.reasons, len(l.rec.history.Ops), l.rec.direct.Load())
-	if len(n.failovers) > 0 {
-		fmt.Printf("killed leaders: %d, longest time without an acknowledged publish p50 %d ms, max %d ms\n",
-			len(n.failovers), harness.Percentile(n.failovers, 50).Milliseconds(),
-			harness.Percentile(n.failovers, 100).Milliseconds())
-	}
-	if len(n.rebuilds) > 0 {
-		var all rebuild
-		for _, r := range n.rebuilds {
-			all.bytes += r.bytes
-			all.took += r.took
-		}
-		fmt.Printf("rebuilt nodes: %d, copied %s in %v, %s/s\n", len(n.rebuilds), harness.Size(all.bytes),
-			all.took.Round(time.Millisecond), harness.Size(all.speed()))
-	}
 	fmt.Println("checkers:", o.report.Line())
 }

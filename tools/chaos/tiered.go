@@ -1,18 +1,12 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/checker"
@@ -25,14 +19,6 @@ const (
 	evictionTimeout      = 2 * time.Minute
 	downloadedSeries     = `tapedeck_object_store_bytes_total{node=%q,operation="get"}`
 )
-
-// configureTiering applies -tiered to the nodes and the load.
-func (s *stage) configureTiering(c *harness.Cluster, cfg *loadConfig) {
-	if s.tiered {
-		c.Flags = append(c.Flags, "--object-store", "file://"+filepath.Join(s.Dir, "objects"))
-		cfg.localRetention = durationpb.New(tieredLocalRetention)
-	}
-}
 
 // readBackFromStore is readBack for -tiered. It requires that all messages come from the object store.
 func (l *load) readBackFromStore(ctx context.Context, o *outcome) (final checker.Final, err error) {
@@ -82,29 +68,18 @@ func awaitFullEviction(ctx context.Context, c *harness.Cluster) (bytes int64, er
 	return bytes, err
 }
 
-// counter returns the value of a series in the node's metrics, or 0 if it is absent.
+// counter returns the value of a series in the node's metrics.
 func counter(ctx context.Context, n *harness.Node, series string) (float64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Address+"/metrics", nil)
+	text, err := n.Client.Metrics(ctx, n.Address)
 	if err != nil {
 		return 0, err
 	}
-	web := &http.Client{Transport: n.Cluster.Security.Transport(&http.Transport{DisableKeepAlives: true}),
-		Timeout: callTime}
-	res, err := web.Do(req)
-	if err != nil {
-		return 0, err
+	_, rest, isPresent := strings.Cut(text, "\n"+series+" ")
+	if !isPresent {
+		return 0, fmt.Errorf("%w: %s", errNoSeries, series)
 	}
-	defer func() { _ = res.Body.Close() }()
-	if res.StatusCode != http.StatusOK {
-		return 0, errors.New(res.Status)
-	}
-	lines := bufio.NewScanner(res.Body)
-	for lines.Scan() {
-		if value, ok := strings.CutPrefix(lines.Text(), series+" "); ok {
-			return strconv.ParseFloat(value, 64)
-		}
-	}
-	return 0, cmp.Or(lines.Err(), fmt.Errorf("%w: %s", errNoSeries, series))
+	value, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseFloat(value, 64)
 }
 
 var errNoSeries = errors.New("the node has no such metric")

@@ -55,28 +55,12 @@ func (s *stage) upgrade(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		n.Bin = s.oldBin
 	}
-	cfg := s.steady(s.nodes, 2)
-	cfg.queue, cfg.seeker = true, true
-	s.configureTiering(c, &cfg)
-	var loads *featureLoads
-	if s.features {
-		loads, err = configureFeatures(s.Stage, c)
-		if err != nil {
-			return err
-		}
-	}
-	n, err := s.begin(ctx, c, cfg)
-	if err == nil && s.features {
-		err = loads.Start(ctx)
-	}
+	n, err := s.begin(ctx, c, loadConfig{queue: true, seeker: true})
 	if err != nil {
 		return err
 	}
 	u := &rollingUpgrade{n, s.oldBin, s.Bin}
 	err = u.withOldCLI(ctx, func(ctx context.Context) error { return u.runSteps(ctx, s.time) })
-	if err == nil && s.features {
-		err = loads.Finish(ctx)
-	}
 	if err != nil {
 		return errors.Join(err, c.Dead())
 	}

@@ -37,7 +37,7 @@ const (
 
 // Each seed has one long fault, in this order. Every other round is secured.
 var (
-	longFaults      = []string{"stop", "upgrade", "store", "kill", "rollback", "recover"}
+	longFaults      = []string{"stop", "upgrade", "store", "kill", "recover"}
 	longKafkaFaults = []string{"stop", "kill", "pause"}
 )
 
@@ -58,12 +58,8 @@ func TestIntegrationMatrix(t *testing.T) {
 	seeds := parseSeeds(t, *matrixSeeds)
 	m.run(t, "build")
 	listed := strings.Fields(string(must(exec.CommandContext(t.Context(), m.dir+"/matrix", "list").Output())))
-	kafkaClients := selectClients(t, listed...)
-	clients := kafkaClients
-	if !*matrixKafka {
-		clients = slices.Concat(kafkaClients, selectClients(t, "native", "cli"))
-	}
-	hasShortFaults := !*matrixKafka && len(kafkaClients) > 0 && (*matrixFault == "" || *matrixFault == shortFaults)
+	clients := selectClients(t, listed...)
+	hasShortFaults := !*matrixKafka && len(clients) > 0 && (*matrixFault == "" || *matrixFault == shortFaults)
 	hasLongFaults := len(clients) > 0 && *matrixFault != shortFaults
 	if !hasShortFaults && !hasLongFaults {
 		t.Fatal("the filters leave nothing to run")
@@ -74,7 +70,7 @@ func TestIntegrationMatrix(t *testing.T) {
 	}
 	if hasShortFaults {
 		runs := map[string][]string{}
-		for group := range slices.Chunk(kafkaClients, clientsPerExec) {
+		for group := range slices.Chunk(clients, clientsPerExec) {
 			names := strings.Join(group, ",")
 			runs[names] = []string{"exec", names, "--seeds", *matrixSeeds}
 		}
@@ -119,10 +115,7 @@ func (m matrix) runLongFaults(t *testing.T, seeds []int, clients []string) {
 			name += "-secured"
 			args = append(args, "-secured")
 		}
-		lacksOffsets := func(client string) bool { return fault == "recover" && strings.HasSuffix(client, "-share") }
-		if able := slices.DeleteFunc(slices.Clone(clients), lacksOffsets); len(able) > 0 {
-			runs[name] = append(args, able...)
-		}
+		runs[name] = append(args, clients...)
 	}
 	m.runAll(t, runs, 1) // a run has all clients, and two would starve the nodes of a two-core machine
 }

@@ -48,12 +48,6 @@ func promisesOfKafka(producers map[string]promise) map[string]promise {
 	return weaker
 }
 
-// The clients of Tapedeck's own API: the Go client of this source tree, and the command line of a release.
-const (
-	nativeClient = "native"
-	releasedCLI  = "cli"
-)
-
 var (
 	idempotentByDefault = map[string]promise{
 		defaultProducer: exactlyOnce, idempotentProducer: exactlyOnce, serialProducer: inOrder}
@@ -87,13 +81,9 @@ var promises = map[string]map[string]promise{
 	// duplicates and loses records.
 	"sarama-1.38": {defaultProducer: atLeastOnce.leaderOnly(), serialProducer: atLeastOnce.leaderOnly()},
 	// kafka-go has no idempotence, and by default asks for no acknowledgment.
-	"kafka-go":   {defaultProducer: {}, serialProducer: inOrder.fewRetries()},
-	nativeClient: {defaultProducer: exactlyOnce},
-	releasedCLI:  {defaultProducer: exactlyOnce},
+	"kafka-go": {defaultProducer: {}, serialProducer: inOrder.fewRetries()},
 }
-
-func isNative(client string) bool { return client == nativeClient || client == releasedCLI }
 
 func usesShareGroups(client string) bool { return strings.HasSuffix(client, "-share") }
 
-func kafkaClients() []string { return slices.DeleteFunc(slices.Sorted(maps.Keys(promises)), isNative) }
+func kafkaClients() []string { return slices.Sorted(maps.Keys(promises)) }

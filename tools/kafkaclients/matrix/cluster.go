@@ -47,7 +47,6 @@ func (r *processRun) startCluster(ctx context.Context) error {
 		addresses = append(addresses, n.broker)
 	}
 	variables[brokersVariable] = strings.Join(addresses, ",")
-	variables[cliVariable] = r.old
 	interval := max(defaultInterval, intervalPerClient*time.Duration(len(r.fleet)))
 	variables[intervalVariable] = fmt.Sprint(interval.Milliseconds())
 	for name, value := range variables {
@@ -116,21 +115,13 @@ func (r *processRun) topics() (topics []string) {
 	return topics
 }
 
-// partitions returns the size of each client's topic.
-func (r *processRun) partitions() int {
-	if faults[r.fault].recovers {
-		return quietPartition + 1
-	}
-	return partitions
-}
-
 func (r *processRun) createTopics(ctx context.Context) error {
 	kafka, err := connectFranz()
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
-	created, err := kadm.NewClient(kafka).CreateTopics(ctx, int32(r.partitions()), nodeCount, nil, r.topics()...)
+	created, err := kadm.NewClient(kafka).CreateTopics(ctx, partitions, nodeCount, nil, r.topics()...)
 	return errors.Join(err, created.Error())
 }
 

@@ -19,7 +19,6 @@ const (
 	serversVariable = "TAPEDECK_SERVER" // empty with Apache Kafka
 	tokenVariable   = "MATRIX_TOKEN"
 	caVariable      = "MATRIX_CA"
-	cliVariable     = "MATRIX_CLI" // the binary of the client "cli"
 
 	saslUser = "matrix"
 )

@@ -27,11 +27,9 @@ type driver interface {
 }
 
 var drivers = map[string]driver{
-	"franz-go":   franzDriver{},
-	"sarama":     saramaDriver{},
-	"kafka-go":   kafkaGoDriver{},
-	nativeClient: nativeDriver{},
-	releasedCLI:  cliDriver{},
+	"franz-go": franzDriver{},
+	"sarama":   saramaDriver{},
+	"kafka-go": kafkaGoDriver{},
 }
 
 // names has the prefix of one client's topic and groups.
@@ -42,8 +40,6 @@ var own = names(os.Getenv("MATRIX_PREFIX"))
 
 func (n names) topic() string              { return string(n) + "matrix" }
 func (n names) groupID(role string) string { return string(n) + groupOf(role) }
-
-func (n names) subscription(topic, role string) string { return topic + "/" + n.groupID(role) }
 
 // topicsOf returns the topics that a consumer reads.
 func (n names) topicsOf(role string) []string {

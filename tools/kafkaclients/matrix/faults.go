@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/tapedeck/tapedeck/internal/testkit/harness"
@@ -25,35 +23,30 @@ type fault struct {
 	lateRoles  []string
 	upgrades   bool // the cluster starts with the old binary
 	needsStore bool
-	recovers   bool // each topic also has a quiet partition
+	recovers   bool
 }
 
 // faults are the values of FAULT in `make kafka-matrix`, with the seeds that select them:
 //
-//	stop, kill  1 and 7, 4 and 10  a node that leads partitions gets SIGTERM or SIGKILL, and stays down
-//	upgrade     2 and 8            a rolling upgrade from the last release, a rollback, a second upgrade and its
-//	                               finalization; a node then stays down
-//	store       3 and 9            the object store answers 503, while three of the clients read a live topic together
-//	                               with 225 evicted partitions
-//	rollback    5 and 11           a rolling upgrade from the last release, and a rollback
-//	recover     6 and 12           two nodes are lost, and the third is recovered; one partition stays quiet: no group
-//	                               may read its committed records again, and a new group starts inside its gap
-//	pause       on request         a node is frozen, which adds a minute to the limit for progress
-//	blackout    on request         all nodes are killed and started again
+//	stop, kill  1 and 6, 4 and 9  a node that leads partitions gets SIGTERM or SIGKILL, and stays down
+//	upgrade     2 and 7           a rolling upgrade from the last release, a rollback, a second upgrade and its
+//	                              finalization; a node then stays down
+//	store       3 and 8           the object store answers 503, while three of the clients read a live topic together
+//	                              with 225 evicted partitions
+//	recover     5 and 10          two nodes are lost, and the third is recovered
+//	pause       on request        a node is frozen, which adds a minute to the limit for progress
 //
-// Each seed also has a run with 40 seconds of short faults. A long fault adds the Go client and a released
-// `tapedeck pub` and `sub`. During an upgrade, the limit for progress applies after each node's restart. Seeds 7 to 12
-// use TLS and a token. KAFKA=1 runs stop, kill and pause on three Apache Kafka nodes.
+// Each seed also has a run with 40 seconds of short faults. During an upgrade, the limit for progress applies after
+// each node's restart. Seeds 6 to 10 use TLS and a token. KAFKA=1 runs stop, kill and pause on three Apache Kafka
+// nodes.
 // The old Python clients need Python 3.11.
 var faults = map[string]fault{
-	"kill":     {inject: (*processRun).killNode, lateRoles: replays(1)},
-	"stop":     {inject: (*processRun).stopNode, lateRoles: replays(1)},
-	"pause":    {inject: (*processRun).pauseNode, lateRoles: replays(1)},
-	"blackout": {inject: (*processRun).killAllNodes, lateRoles: replays(1)},
-	"store":    {inject: (*processRun).failStore, lateRoles: []string{archiveReader}, needsStore: true},
-	"recover":  {inject: (*processRun).recoverQuorum, lateRoles: replays(2), recovers: true},
-	"rollback": {inject: (*processRun).upgradeAndRollBack, lateRoles: replays(2), upgrades: true},
-	"upgrade":  {inject: (*processRun).upgradeTwice, lateRoles: replays(4), upgrades: true},
+	"kill":    {inject: (*processRun).killNode, lateRoles: replays(1)},
+	"stop":    {inject: (*processRun).stopNode, lateRoles: replays(1)},
+	"pause":   {inject: (*processRun).pauseNode, lateRoles: replays(1)},
+	"store":   {inject: (*processRun).failStore, lateRoles: []string{archiveReader}, needsStore: true},
+	"recover": {inject: (*processRun).recoverQuorum, lateRoles: replays(1), recovers: true},
+	"upgrade": {inject: (*processRun).upgradeTwice, lateRoles: replays(4), upgrades: true},
 }
 
 func replays(count int) (roles []string) {
@@ -96,23 +89,6 @@ func (r *processRun) keepDown(ctx context.Context, f harness.Fault, state string
 	})
 }
 
-// killAllNodes leaves no quorum, so it requires no progress.
-func (r *processRun) killAllNodes(ctx context.Context) error {
-	r.pause(ctx)
-	for _, n := range r.nodes {
-		n.Kill()
-	}
-	r.startLateConsumer()
-	harness.Sleep(ctx, r.holdTime)
-	failures := make([]error, len(r.nodes))
-	var starting sync.WaitGroup // a node is not ready without a quorum
-	for i, n := range r.nodes {
-		starting.Go(func() { failures[i] = n.Start(ctx) })
-	}
-	starting.Wait()
-	return errors.Join(failures...)
-}
-
 // failStore starts a consumer of the live topic and the archive while the store is down.
 func (r *processRun) failStore(ctx context.Context) error {
 	r.pause(ctx)
@@ -127,16 +103,33 @@ func (r *processRun) failStore(ctx context.Context) error {
 	return nil
 }
 
-func (r *processRun) upgradeAndRollBack(ctx context.Context) error {
-	if err := r.restartNodes(ctx, "upgrade", r.bin); err != nil {
+// recoverQuorum loses two nodes, and continues from the third. That has every acknowledged record, so the clients'
+// promises hold as under any other fault.
+func (r *processRun) recoverQuorum(ctx context.Context) error {
+	order := r.rng.Perm(nodeCount)
+	survivor, first := r.tapedeck.Nodes[order[0]], r.tapedeck.Nodes[order[1]]
+	first.Kill()
+	// From here on, the survivor is in every quorum.
+	r.requireProgress(ctx, first.ID+" is lost", r.limit, 0)
+	r.pause(ctx)
+	if err := r.tapedeck.Recover(ctx, survivor); err != nil {
 		return err
 	}
-	return r.restartNodes(ctx, "rollback", r.old)
+	r.stage.Say("the cluster continues from %s", survivor.ID)
+	r.hold(ctx, "recovered", r.limit)
+	if err := r.tapedeck.ReplaceLost(ctx, survivor); err != nil {
+		return err
+	}
+	r.requireProgress(ctx, "the lost nodes are replaced", r.limit, 0)
+	return nil
 }
 
 // upgradeTwice finalizes the second upgrade, and then keeps a node down.
 func (r *processRun) upgradeTwice(ctx context.Context) error {
-	if err := r.upgradeAndRollBack(ctx); err != nil {
+	if err := r.restartNodes(ctx, "upgrade", r.bin); err != nil {
+		return err
+	}
+	if err := r.restartNodes(ctx, "rollback", r.old); err != nil {
 		return err
 	}
 	if err := r.restartNodes(ctx, "second upgrade", r.bin); err != nil {

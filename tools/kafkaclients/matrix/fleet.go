@@ -17,8 +17,7 @@ type fleet []*trial
 func newFleet(clients []string, dir string) (f fleet, _ error) {
 	for i, client := range clients {
 		if promises[client] == nil {
-			return nil, fmt.Errorf("unknown client %q; use %s, %s or %s", client, strings.Join(kafkaClients(), ", "),
-				nativeClient, releasedCLI)
+			return nil, fmt.Errorf("unknown client %q; use one of %s", client, strings.Join(kafkaClients(), ", "))
 		}
 		if slices.Contains(clients[:i], client) {
 			return nil, fmt.Errorf("client %s is listed twice", client)

@@ -50,9 +50,6 @@ func TestIntegrationJudge(t *testing.T) {
 	if got := judgeGroup("g", nil, topicLog{{{payload: "p -1"}, {position{0, 1}, "p 0"}}}); len(got) != 1 {
 		t.Errorf("a skipped record gives %v", got)
 	}
-	if judgeQuiet("g", quietEnd, quietReads{1: 1}, quietReads{1: 2, quietEnd: 1}) == nil {
-		t.Error("a committed record of the quiet partition may be read again")
-	}
 	if got := parse("fatal p fenced\nacked p").problems; fmt.Sprint(got) != "[fatal p fenced]" {
 		t.Errorf("a fatal error and a partial line give %q", got)
 	}

@@ -46,7 +46,6 @@ type observed struct {
 	archived  map[int32]bool
 	ackedEnds streamEnds
 	readEnds  map[string]streamEnds // by group
-	quiet     map[string]quietReads // by group
 	settled   map[groupPosition]bool
 	// problems need no log to be recognized.
 	problems []string
@@ -61,7 +60,6 @@ func newObserved() *observed {
 		archived:  map[int32]bool{},
 		ackedEnds: streamEnds{},
 		readEnds:  map[string]streamEnds{},
-		quiet:     map[string]quietReads{},
 		settled:   map[groupPosition]bool{},
 	}
 	o.addGroup(dynamicGroup)
@@ -73,7 +71,6 @@ func newObserved() *observed {
 func (o *observed) addGroup(group string) {
 	o.reads[group] = map[position]string{}
 	o.readEnds[group] = streamEnds{}
-	o.quiet[group] = quietReads{}
 }
 
 // parse adds the complete lines of a driver's output, and returns their length.
@@ -109,10 +106,6 @@ func (o *observed) add(line string) bool {
 	case scans("flushed %s %d", &r.role, &r.number):
 		o.flushed[r.role] = r.number
 	case scans("read %s %d %d %s %d", &group, &at.partition, &at.offset, &r.role, &r.number) && o.reads[group] != nil:
-		if at.partition == quietPartition {
-			o.quiet[group][r.number]++
-			return r.role == quietRole // the seed record is read only after an offset reset
-		}
 		if earlier, ok := o.reads[group][at]; ok && earlier != r.String() {
 			o.problems = append(o.problems, fmt.Sprintf("group %s read both %q and %q at %v", group, earlier, r, at))
 		}

@@ -39,7 +39,7 @@ func parseOptions(args []string) (o options, _ error) {
 	flags.StringVar(&o.fault, "fault", "", "one of "+strings.Join(slices.Sorted(maps.Keys(faults)), ", "))
 	flags.Uint64Var(&o.seed, "seed", 1, "chooses nodes, their order and the pauses")
 	flags.StringVar(&o.bin, "bin", "", "the tapedeck binary to test")
-	flags.StringVar(&o.old, "old", "", "a released binary: the start of an upgrade, and the client cli")
+	flags.StringVar(&o.old, "old", "", "the released binary from which an upgrade starts")
 	flags.BoolVar(&o.secured, "secured", false, "use TLS and a token")
 	flags.BoolVar(&o.kafka, "kafka", false, "run Apache Kafka instead of Tapedeck")
 	flags.DurationVar(&o.limit, "limit", defaultLimit, "the time in which a client must adapt to a fault")
@@ -48,8 +48,7 @@ func parseOptions(args []string) (o options, _ error) {
 	}
 	o.clients = flags.Args()
 	f, isKnown := faults[o.fault]
-	needsTapedeck := f.upgrades || f.needsStore || f.recovers || o.secured || slices.ContainsFunc(o.clients, isNative)
-	needsRelease := f.upgrades || slices.Contains(o.clients, releasedCLI)
+	needsTapedeck := f.upgrades || f.needsStore || f.recovers || o.secured
 	switch {
 	case !isKnown:
 		return o, fmt.Errorf("-fault must be %s", flags.Lookup("fault").Usage)
@@ -58,11 +57,9 @@ func parseOptions(args []string) (o options, _ error) {
 	case o.kafka == (o.bin != ""):
 		return o, errors.New("give either -bin or -kafka")
 	case o.kafka && needsTapedeck:
-		return o, errors.New("-kafka has no upgrades, recoveries, object store, security or native clients")
-	case f.recovers && slices.ContainsFunc(o.clients, usesShareGroups):
-		return o, errors.New("the fault recover checks committed offsets, which share groups do not have")
-	case needsRelease && o.old == "":
-		return o, errors.New("an upgrade and the client cli need -old")
+		return o, errors.New("-kafka has no upgrades, recoveries, object store or security")
+	case f.upgrades && o.old == "":
+		return o, errors.New("an upgrade needs -old")
 	}
 	return o, nil
 }
@@ -99,9 +96,6 @@ func runProcesses(args []string) error {
 	r.fleet, err = newFleet(o.clients, dir)
 	if err != nil {
 		return errors.Join(err, os.Remove(dir))
-	}
-	for _, t := range r.fleet {
-		t.partitions = r.partitions()
 	}
 	r.stage = harness.New(o.bin, dir, rand.Uint64())
 	r.stage.Say("fault %s, seed %d, logs in %s", o.fault, o.seed, dir)

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestARecordMayReturnOnlyUntilItIsSettled(t *testing.T) {
+func TestIntegrationARecordMayReturnOnlyUntilItIsSettled(t *testing.T) {
 	const read, settled = "read dynamic 0 1 default 0\n", "settled dynamic 0 1\n"
 	for output, wantProblems := range map[string]int{
 		"held dynamic 0 1\n" + read + read + settled:   0,
@@ -18,7 +18,7 @@ func TestARecordMayReturnOnlyUntilItIsSettled(t *testing.T) {
 	}
 }
 
-func TestAShareGroupMustReadAndSettleItsRecords(t *testing.T) {
+func TestIntegrationAShareGroupMustReadAndSettleItsRecords(t *testing.T) {
 	var log topicLog
 	for partition := range int32(partitions) {
 		log.add(position{partition, firstOffset}, "default 0")

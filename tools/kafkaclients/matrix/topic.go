@@ -6,9 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/protobuf/types/known/emptypb"
 
-	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
 	"github.com/tapedeck/tapedeck/client"
 )
 
@@ -46,7 +44,7 @@ func (t *trial) commitStart(ctx context.Context, roles []string) error {
 }
 
 func (t *trial) startOffsets(role string) (offsets kadm.Offsets) {
-	for partition := range int32(t.partitions) {
+	for partition := range int32(partitions) {
 		offsets.AddOffset(t.names.topic(), partition, firstOffset, -1)
 	}
 	if role == archiveReader {
@@ -55,28 +53,6 @@ func (t *trial) startOffsets(role string) (offsets kadm.Offsets) {
 		}
 	}
 	return offsets
-}
-
-// createSubscriptions is commitStart for a native client.
-func (t *trial) createSubscriptions(ctx context.Context, roles []string) error {
-	n := t.names
-	native, err := connectNative()
-	if err != nil {
-		return err
-	}
-	defer native.Close()
-	for _, role := range roles {
-		for _, topic := range n.topicsOf(role) {
-			request := &tapedeckv1.CreateSubscriptionRequest{Topic: topic, Name: n.groupID(role)}
-			if topic != archiveTopic {
-				request.Start = &tapedeckv1.CreateSubscriptionRequest_Latest{Latest: &emptypb.Empty{}}
-			}
-			if _, err := native.CreateSubscription(ctx, request); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // describeGroups returns Tapedeck's view of groups that make no progress.

@@ -41,9 +41,6 @@ type trial struct {
 	exited     chan struct{} // closed when the driver has ended
 	failures   []error
 	violations []violation
-
-	partitions     int                   // of its topic
-	committedQuiet map[string]quietReads // by group, before the recovery
 }
 
 func newTrial(client, dir string) *trial {
@@ -55,9 +52,6 @@ func newTrial(client, dir string) *trial {
 		dir:       filepath.Join(dir, client),
 		parsed:    map[string]int64{},
 		exited:    make(chan struct{}),
-
-		partitions:     partitions,
-		committedQuiet: map[string]quietReads{},
 	}
 }
 
@@ -65,14 +59,11 @@ func newTrial(client, dir string) *trial {
 func (t *trial) prepare(ctx context.Context, lateRoles []string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := seedTopic(ctx, t.names.topic(), t.partitions); err != nil {
+	if err := seedTopic(ctx, t.names.topic(), partitions); err != nil {
 		return err
 	}
 	setStart := t.commitStart
-	switch {
-	case isNative(t.client):
-		setStart = t.createSubscriptions
-	case usesShareGroups(t.client):
+	if usesShareGroups(t.client) {
 		setStart = t.createShareGroups
 	}
 	if err := setStart(ctx, append([]string{dynamicMember, staticMember}, lateRoles...)); err != nil {
@@ -188,7 +179,7 @@ func (t *trial) awaitGroups(ctx context.Context, log topicLog) error {
 	for !isDone(t.observed, log) {
 		before := countReads()
 		err := t.await(ctx, stepTimeout, func() bool { return countReads() > before })
-		if err != nil && isTapedeck() && !isNative(t.client) && !usesShareGroups(t.client) {
+		if err != nil && isTapedeck() && !usesShareGroups(t.client) {
 			fmt.Print(describeGroups(ctx, t.names))
 		}
 		if err != nil {

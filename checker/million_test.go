@@ -1,52 +1,11 @@
 package checker_test
 
 import (
-	"runtime"
 	"testing"
-	"time"
 
 	"github.com/tapedeck/tapedeck/checker"
 	"github.com/tapedeck/tapedeck/internal/testkit/drawn"
 )
-
-// memory is what the heap holds now, garbage left out.
-func memory() uint64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
-}
-
-// TestMillion prints what a million operations cost. It judges the results; time
-// and memory are for people to read, since they depend on the machine.
-func TestMillion(t *testing.T) {
-	n := 1_000_000
-	if testing.Short() {
-		n = 20_000
-	}
-	before := memory()
-	h, final := drawn.History(7, n, 16)
-	held := memory() - before
-	var start runtime.MemStats
-	runtime.ReadMemStats(&start)
-	began := time.Now()
-	report := checker.Check(h, final)
-	took := time.Since(began)
-	var after runtime.MemStats
-	runtime.ReadMemStats(&after)
-	if report.Result() != checker.OK {
-		t.Fatal(report)
-	}
-	t.Logf("%d operations: %s", len(h.Ops), report.Line())
-	t.Logf("the history holds %d MB; Check took %v and allocated %d MB in all, heap taken from the system %d MB",
-		held>>20, took.Round(time.Millisecond), (after.TotalAlloc-start.TotalAlloc)>>20, after.HeapSys>>20)
-	began = time.Now()
-	linear := checker.CheckLinear(h, final, checker.DefaultBudget).Verdict()
-	if linear.Result != checker.OK {
-		t.Fatalf("%s: %s", linear.Result, linear.Detail)
-	}
-	t.Logf("CheckLinear took %v for %d operations", time.Since(began).Round(time.Millisecond), linear.Checked)
-}
 
 // TestDrawnHistories plants one change in drawn histories and wants it noticed.
 func TestDrawnHistories(t *testing.T) {

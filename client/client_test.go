@@ -329,6 +329,7 @@ func TestOtherAddressesAreTried(t *testing.T) {
 }
 
 func TestErrorsAreRead(t *testing.T) {
+	t.Parallel() // the first error is retried until the call times out
 	f := startFake(t)
 	c := newClient(t, f.address)
 	for _, x := range []struct {

@@ -59,6 +59,7 @@ func noLeader(retry time.Duration) error {
 // Who waits for room in a producer that is closed learns so, though nothing is under way
 // whose answer would wake it.
 func TestCloseEndsWhoWaitsForRoom(t *testing.T) {
+	t.Parallel() // Close waits ten seconds for the message
 	f := startFake(t)
 	f.publish = func(*tapedeckv1.PublishBatchRequest) (*tapedeckv1.PublishBatchResponse, error) {
 		return nil, noLeader(time.Minute)

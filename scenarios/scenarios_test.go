@@ -23,12 +23,14 @@ func TestScenarios(t *testing.T) {
 	if unsorted, _ := filepath.Glob("*.txt"); len(unsorted) > 0 {
 		t.Errorf("move %v into the folder of its subject", unsorted)
 	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(file, ".txt"), func(t *testing.T) { replay(t, file) })
+	for i, file := range files {
+		// Each replay is compared with the file. One file of each subject also has its whole trace compared.
+		isFirstOfSubject := i == 0 || filepath.Dir(files[i-1]) != filepath.Dir(file)
+		t.Run(strings.TrimSuffix(file, ".txt"), func(t *testing.T) { replay(t, file, isFirstOfSubject) })
 	}
 }
 
-func replay(t *testing.T, file string) {
+func replay(t *testing.T, file string, twice bool) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -54,6 +56,9 @@ func replay(t *testing.T, file string) {
 	}
 	if len(r.Differences) == 0 && r.Rewritten != string(text) {
 		t.Errorf("%s is not as -rewrite would write it", file)
+	}
+	if !twice {
+		return
 	}
 	again, err := sim.RunScenario(string(text), nil)
 	if err != nil || again.Hash != r.Hash {

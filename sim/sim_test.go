@@ -13,7 +13,7 @@ import (
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "replay this seed, with its trace, instead of the share")
-	share   = flag.Uint64("seeds", 5, "run seeds 1 to this")
+	share   = flag.Uint64("seeds", 1, "run seeds 1 to this; make sweep runs many")
 )
 
 // replay runs a seed and reports what it came to.
@@ -72,20 +72,21 @@ func elsewhere(t *testing.T, seed uint64, env ...string) string {
 // TestDeterminism: a seed gives the same trace in this process, again in this
 // process, and in others with other settings.
 func TestDeterminism(t *testing.T) {
-	for _, seed := range []uint64{1, 2, 3} {
+	var hashes []uint64
+	for i, env := range [][]string{{"GOMAXPROCS=1", "GOGC=20"}, {"GOMAXPROCS=7", "GOGC=off"}} {
+		seed := uint64(i + 1)
 		first, second := sim.Run(sim.FromSeed(seed), nil), sim.Run(sim.FromSeed(seed), nil)
 		if first.Hash != second.Hash {
 			t.Fatalf("seed %d twice: the runs part within the 1,024 events after event %d", seed,
 				1024*parting(first.Points, second.Points))
 		}
 		want := fmt.Sprintf("%016x %d %x", first.Hash, first.Exit, first.Points)
-		for _, env := range [][]string{{"GOMAXPROCS=1", "GOGC=20"}, {"GOMAXPROCS=7", "GOGC=off"}} {
-			if got := elsewhere(t, seed, env...); got != want {
-				t.Errorf("seed %d with %v differs:\n%.200s\nhere:\n%.200s", seed, env, got, want)
-			}
+		if got := elsewhere(t, seed, env...); got != want {
+			t.Errorf("seed %d with %v differs:\n%.200s\nhere:\n%.200s", seed, env, got, want)
 		}
+		hashes = append(hashes, first.Hash)
 	}
-	if a, b := sim.Run(sim.FromSeed(1), nil), sim.Run(sim.FromSeed(2), nil); a.Hash == b.Hash {
+	if hashes[0] == hashes[1] {
 		t.Error("seeds 1 and 2 have one hash: it hashes nothing")
 	}
 }

@@ -8,7 +8,7 @@ alternatives() { echo "$*" | tr ' ' '|'; }
 slow_computing=$(alternatives \
 	TestASeedIsTheSameRunAsInTheLibrary TestAScenarioReplaysOnARealEngine TestSeedsOnEnginesThatWriteFiles \
 	TestATapeIsARun TestDeterminism TestShrinkingKeepsTheFinding TestStrikesSpellARunOut \
-	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestMillion TestScenarios \
+	TestContracts TestCPULimit TestEveryFieldIsDrawn TestEveryFlip TestScenarios \
 	TestDirectoriesUpgrade TestOtherDirectoriesOpen TestEveryEntryPointFollowsThePolicy TestABacklogCrossesAnyLinkOnce \
 	TestAFilmChangesNothing TestEachFaultHasAnEffect TestEngine TestSeeds TestSeededWorkloads \
 	TestTheModelRejectsFalseHistories TestRaise)

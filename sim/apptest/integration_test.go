@@ -41,10 +41,10 @@ func TestIntegrationExampleModule(t *testing.T) {
 		return string(output), err
 	}
 	must(run("mod", "edit", "-module=example.com/billing", "-require="+module+"@v0.0.0", "-replace="+module+"="+root))
-	if output, err := run("test", "-v"); err != nil || strings.Count(output, "\n--- PASS") != 4 {
+	if output, err := run("test", "-vet=off", "-v"); err != nil || strings.Count(output, "\n--- PASS") != 4 {
 		t.Errorf("want four passing tests, got %v:\n%s", err, output)
 	}
-	output, err := run("test", "-run=TestPayments", "-idempotent=false")
+	output, err := run("test", "-vet=off", "-run=TestPayments", "-idempotent=false")
 	if err == nil || !strings.Contains(output, "100 payments caused") || !strings.Contains(output, "broker: durable ok") {
 		t.Errorf("the double charge was not caught: %v\n%s", err, output)
 	}

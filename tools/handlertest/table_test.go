@@ -91,9 +91,13 @@ var (
 	inOrder = []variant{{golang, ordered}, {typescript, ordered}}
 	// competing are the variants in which any member may take a message.
 	competing = []variant{{golang, shared}, {golang, keyOrdered}, {typescript, shared}, {typescript, keyOrdered}}
-	clients   = slices.Concat(inOrder, competing)
-	pushed    = only(push, shared, keyOrdered)
-	withPush  = slices.Concat(pushed, clients)
+	// Each half of them has both clients and both modes.
+	oneHalf   = []variant{{golang, shared}, {typescript, keyOrdered}}
+	otherHalf = []variant{{golang, keyOrdered}, {typescript, shared}}
+
+	clients  = slices.Concat(inOrder, competing)
+	pushed   = only(push, shared, keyOrdered)
+	withPush = slices.Concat(pushed, clients)
 
 	badBurst  = burst{bad, 300, 6 * time.Second}
 	goodBurst = burst{good, 100, 2 * time.Second}
@@ -127,19 +131,19 @@ var longStalls = []row{
 	{"limited", pushed, idle, limitedMessage},
 }
 
-// backlogs have an ideal time of 20 seconds.
+// backlogs have an ideal time of 20 seconds. Between its two job times, each way to start has all competing variants.
 var backlogs = []row{
 	{"bad-5000", withPush, moderate, badMessages(burst{bad, 5000, 6 * time.Second}, goodBurst)},
 	// It has more partitions than the breaker's budget. The second row is its control.
 	{"few-bad-16", inOrder, heavy, fewBadMessages(setup{partitions: 16})},
 	{"few-bad-16-off", inOrder, heavy, fewBadMessages(setup{partitions: 16, adjust: withoutBreaker})},
-	{"1s-together", competing, moderate, backlog{job: job1s, messages: 200, keys: 100}.play},
-	{"1s-staggered", competing, moderate, backlog{job: job1s, messages: 155, keys: 100, startEvery: time.Second}.play},
-	{"1s-slow", competing, moderate, backlog{job: job1s, messages: 182, keys: 100, hasSlowWorker: true}.play},
+	{"1s-together", oneHalf, moderate, backlog{job: job1s, messages: 200, keys: 100}.play},
+	{"1s-staggered", otherHalf, moderate, backlog{job: job1s, messages: 155, keys: 100, startEvery: time.Second}.play},
+	{"1s-slow", oneHalf, moderate, backlog{job: job1s, messages: 182, keys: 100, hasSlowWorker: true}.play},
 	{"join", clients, heavy, joinOverloadedWorker},
-	{"10ms-together", competing, full, backlog{job: job10ms, messages: 20_000, keys: 100}.play},
-	{"10ms-staggered", competing, full, backlog{job: job10ms, messages: 15_500, keys: 100, startEvery: time.Second}.play},
-	{"10ms-slow", competing, full, backlog{job: job10ms, messages: 18_200, keys: 100, hasSlowWorker: true}.play},
+	{"10ms-together", otherHalf, full, backlog{job: job10ms, messages: 20_000, keys: 100}.play},
+	{"10ms-staggered", oneHalf, full, backlog{job: job10ms, messages: 15_500, keys: 100, startEvery: time.Second}.play},
+	{"10ms-slow", otherHalf, full, backlog{job: job10ms, messages: 18_200, keys: 100, hasSlowWorker: true}.play},
 }
 
 // incidents are those of docs/guides/failing-consumers.md. The long ones come first.

@@ -30,7 +30,7 @@ linters:
     - unconvert
     - usestdlibvars
     - wastedassign
-    # These apply to the files of release 40f2275 too; see tools/lint.
+    # These and govet apply to the files of release 40f2275 too; see tools/lint.
     - depguard
     - forbidigo
     - godoclint

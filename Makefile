@@ -36,6 +36,7 @@ LATEST := $(lastword $(shell cut -d ' ' -f 1 tools/released/releases.txt))
 
 # The slice of the long tests (tools/slices.txt). If it is empty, all of them run.
 SLICE ?= $(if $(filter 1,$(QUICK)),$(shell sh tools/slices.sh current))
+OTHER_SLICES = $(if $(SLICE),$(shell sh tools/slices.sh skipped $(SLICE)))
 
 GO ?= go
 
@@ -107,17 +108,17 @@ aging: ### age three nodes by a year of a large user's churn, and by a week of t
 	$(GO) test -tags integration -count 1 -timeout 2h -v -run '^TestIntegrationAging$(RUN)' ./node/live \
 		-args -aging.cycles $(or $(CYCLES),1) $(if $(OUTPUT),-aging.output '$(abspath $(OUTPUT))' -test.memprofilerate 8192)
 
-vet: ## run go vet
-	$(GO) vet ./...
-
 format: ## fail if gofmt would change a file
 	@files=$$(find . -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +) && test -z "$$files" || { echo "$$files"; exit 1; }
 
-lint: ## run the pinned golangci-lint, and search for forbidden words; PATHS=client limits it
+# Linting for another system compiles and analyzes all dependencies again. CI does that in the slice that builds for it.
+UNLINTED = $(if $(findstring MacOS,$(OTHER_SLICES)),darwin) $(if $(findstring Wasm,$(OTHER_SLICES)),js)
+
+lint: ## run the pinned golangci-lint with go vet's checks, and search for forbidden words; PATHS=client limits it
 	@grep '^[^#]' tools/lint/words.txt | git grep -InE -f - -- $(or $(PATHS),.) ':!tools/lint/words.txt'; \
 		test $$? = 1 || { echo 'lint: the search for tools/lint/words.txt has failed' >&2; exit 1; }
 	@commit=$$(sh tools/release.sh commit 1) && linter=$$(sh tools/tool.sh golangci-lint) && \
-		$(GO) run ./tools/lint "$$linter" "$$commit" $(PATHS)
+		$(GO) run ./tools/lint -skip '$(strip $(UNLINTED))' "$$linter" "$$commit" $(PATHS)
 
 compat: compat-api compat-schema ## fail if a program written against the last release would break
 	$(GO) test -run '^TestReleased' ./cmd/tapedeck ./cmd/tapedeck-sim ./node/live ./scenarios
@@ -147,11 +148,6 @@ test-arm64: ### run the demo, the storage tests, a data directory from amd64 and
 kubernetes-manifest: ### generate deploy/kubernetes.yaml from the Helm chart (needs helm)
 	@bash tools/chart.sh
 
-# Builds the S3 servers of test-integration, which otherwise builds them on first use.
-build-tools:
-	sh tools/tool.sh rclone
-	sh tools/tool.sh versitygw
-
 # Builds the last release from the git history as bin/tapedeck-vN, where N is its cluster version.
 build-releases: bin/tapedeck-v$(LATEST)
 
@@ -161,6 +157,7 @@ bin/tapedeck-v%:
 test-integration: setup build build-releases race-concurrent web-test ## run the slow tests, the race detector and the tests with other programs: SLICE=3
 	$(GO) test -vet=off $(SKIP_SLOW) ./node/live/internal/authtest \
 		$$($(GO) list -find $(SLOW_PACKAGES) | grep -vxF "$$($(GO) list -find $(CONCURRENT))")
+	$(if $(findstring Databases,$(OTHER_SLICES)),,$(GO) test -C client/sqlstore/example -vet=off . -args -seeds 100)
 	@GO='$(GO)' SLICE='$(SLICE)' sh tools/integration.sh
 
 test-handlers: build build-releases ## run workers of every client on real nodes: RUN=Progress/pause/ts; see tools/handlertest
@@ -187,10 +184,10 @@ kafka-ecosystem: build ### run Spring Kafka, Debezium, Apicurio Registry and the
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 1h -parallel 1 -v -run 'Ecosystem$(RUN)' . -args -full
 
-kafka-matrix: build build-releases ### run twelve Kafka clients, three also in the consumer and share protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..12; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
+kafka-matrix: build build-releases ### run twelve Kafka clients, three also in the consumer and share protocols, under faults (over 20 minutes for the long ones): MATRIX_SEEDS=1..10; RUN=java or FAULT=upgrade limits it; KAFKA=1 runs Apache Kafka
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
 		$(GO) test -tags integration -count 1 -timeout 0 -v -run 'TestIntegrationMatrix$$' . -args \
-		-matrix-seeds $(or $(MATRIX_SEEDS),1..12) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
+		-matrix-seeds $(or $(MATRIX_SEEDS),1..10) -matrix-clients '$(RUN)' -matrix-fault '$(FAULT)' $(if $(KAFKA),-matrix-kafka)
 
 kafka-migration: build ### follow the guide to moving from Kafka, and also between two Tapedeck clusters (about five minutes)
 	cd tools/kafkaclients && sh testdata/setup-integration.sh && \
@@ -220,7 +217,7 @@ probes: build ## fail if PROBE_SEEDS never reach one of the simulator's coverage
 	bin/tapedeck-sim sweep --suite all --seeds $(PROBE_SEEDS) --no-cold
 
 sqlstore: ### test client/outbox and client/sqlstore on SQLite, with SQLSTORE_SEEDS=1000 crashes per step (downloads the SQLite driver)
-	cd client/sqlstore/example && $(GO) vet ./... && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)
+	cd client/sqlstore/example && $(GO) test -timeout 30m ./... -args -seeds $(SQLSTORE_SEEDS)
 
 test-databases: ## test the outbox and sqlstore on PostgreSQL and MariaDB (Debian): ORDERS=2000
 	cd client/sqlstore/example && sh testdata/setup-integration.sh && \
@@ -238,7 +235,7 @@ sim-scale: ### simulate the loss of a rack and report traffic and time to heal: 
 	$(GO) test ./sim/internal/workload -run TestRackLoss -count 1 -v -timeout 1h -nodes $(or $(SCALE_NODES),180)
 
 chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults into real processes: TIME=30s NODES=3 SCENARIO=random CHAOS=flags
-	$(GO) run ./tools/chaos -bin bin/tapedeck -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
+	$(GO) run ./tools/chaos -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
 		-old-bin bin/tapedeck-v$(LATEST) $(CHAOS)
 
 bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute

@@ -26,9 +26,13 @@ packages_with() {
 # beside the others, which mostly wait.
 computing="^($integration_computing|$slow_computing)\$"
 # These tests mostly sleep, for up to nine minutes, and need nothing else installed.
-idle='^TestIntegration(IdleStream|ProgressSample)$|^TestIntegrationProgress$/^45s'
+idle='^TestIntegrationIdleStream$|^TestIntegrationProgress$/^(45s|outage-5m)'
+# These tests have limits that assume two free cores, so they run last and alone.
+timed='^TestIntegrationProgress(Sample)?$'
 others="^(TestIntegration.*|$slow_processes)\$"
-others_skipped="$computing|$idle|$skipped"
+others_skipped="$computing|$idle|$timed|$skipped"
+# These packages take longest, so they start first.
+longest='./tools/kafkaclients ./cmd/tapedeck-sim ./deploy ./tools/handlertest ./client/sqlstore/example ./tools/pubsubtest'
 
 packages=$(packages_with "$others" "$others_skipped")
 computing_packages=$(packages_with "$computing" "$skipped")
@@ -36,30 +40,34 @@ computing_packages=$(packages_with "$computing" "$skipped")
 	echo "integration: found no tests" >&2
 	exit 1
 }
-
 # shellcheck disable=SC2086 # one argument per package
-nice -n 19 "${GO:-go}" test -tags integration -vet=off -run "$computing" -skip "$skipped" \
-	-count 1 -timeout 50m $computing_packages &
-background=$!
+packages=$({ printf '%s\n' $longest | grep -xF "$packages"; echo "$packages"; } | awk '!seen[$0]++')
 
-run_idle() {
-	exec "${GO:-go}" test -C "$1" -tags integration -vet=off -run "$idle" -skip "$skipped" -count 1 -timeout 30m .
-}
-run_idle tools/handlertest &
-sample=$!
-run_idle tools/pubsubtest &
-waiting=$!
-trap 'kill "$background" "$sample" "$waiting" 2>/dev/null; exit 130' INT TERM
-
+go=${GO:-go}
+flags='-tags integration -vet=off -count 1 -timeout 50m'
 status=0
-for package in $packages; do
-	(
-		cd "$package" &&
-			{ [ ! -f testdata/setup-integration.sh ] || sh testdata/setup-integration.sh; } &&
-			"${GO:-go}" test -tags integration -vet=off -run "$others" -skip "$others_skipped" -count 1 -timeout 50m .
-	) || status=1
+
+# shellcheck disable=SC2086 # one argument per flag and package
+nice -n 19 "$go" test $flags -run "$computing" -skip "$skipped" $computing_packages &
+background=$!
+for package in tools/handlertest tools/pubsubtest; do
+	# shellcheck disable=SC2086
+	"$go" test -C $package $flags -run "$idle" -skip "$skipped" . &
+	background="$background $!"
 done
-wait "$background" || status=1
-wait "$sample" || status=1
-wait "$waiting" || status=1
+trap 'kill $background 2>/dev/null; exit 130' INT TERM
+
+# The scripts share apt's lock and the tool cache, so they run one at a time.
+for package in $packages; do
+	[ ! -f "$package/testdata/setup-integration.sh" ] || (cd "$package" && sh testdata/setup-integration.sh) || status=1
+done
+# A package's tests keep about one core busy, so two packages run at once.
+# shellcheck disable=SC2086
+echo "$packages" | xargs -P 2 -I {} "$go" test -C {} $flags -run "$others" -skip "$others_skipped" . || status=1
+# shellcheck disable=SC2086
+"$go" test -C tools/handlertest $flags -run "$timed" -skip "$idle|$skipped" . || status=1
+
+for job in $background; do
+	wait "$job" || status=1
+done
 exit $status

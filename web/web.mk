@@ -28,13 +28,16 @@ web-current: $(WEB_MODULES)
 web-lint: $(WEB_MODULES) ## run Prettier, ESLint and tsc on web/
 	cd web && npm run lint && npm run typecheck
 
+# The client's tests keep less than a core busy, so two files run at once. The others keep a browser busy.
 web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, with Chromium and real nodes: SLICE=3
 	sh web/testing/setup-integration.sh
-	$(if $(SLICE),skipped=$$(sh tools/slices.sh skipped-web $(SLICE)) &&) cd web && npm test $(if $(SLICE),-- --grep-invert "$$skipped")
+	cd web && npm test -- --workers 2 client/test/
+	skipped=client/test/$(if $(SLICE),'|'$$(sh tools/slices.sh skipped-web $(SLICE))) && \
+		cd web && npm test -- --pass-with-no-tests --grep-invert "$$skipped"
 
-# The workers of tools/handlertest, which builds them itself.
+# The workers of tools/handlertest, which builds them itself. Another run of it may be starting the script.
 bin/handler-worker: $(WEB_MODULES)
-	web/node_modules/.bin/rolldown web/testing/worker.ts -p node -o $@.mjs
+	web/node_modules/.bin/rolldown web/testing/worker.ts -p node -o $@-$$$$.mjs && mv $@-$$$$.mjs $@.mjs
 	$(GO) build -o $@ ./tools/handlertest/worker
 
 bin/pubsub-worker:

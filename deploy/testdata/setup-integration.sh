@@ -9,7 +9,7 @@ dir=${TAPEDECK_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/tapedeck/tools}
 dir=$dir/deploy-$kubernetes_validate-$check_jsonschema-$dockerfile_utils
 
 if [ ! -f "$dir/complete" ]; then
-	sh cmd/tapedeck/testdata/setup-integration.sh # Python
+	sh tools/toolchains.sh python
 	mkdir -p "$dir"
 	cd "$dir"
 	[ "$(id -u)" != 0 ] || apt-get update -qq

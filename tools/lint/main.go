@@ -1,8 +1,8 @@
 // Command lint runs golangci-lint on every Go file. Files that a given commit already had, even if they were edited or
-// moved, are exempt from all linters but those that check the repository's structure, and from those too if only
-// another platform builds them.
+// moved, are exempt from all linters but govet and those that check the repository's structure, and from those too if
+// only another platform builds them.
 //
-//	lint GOLANGCI-LINT COMMIT [PATH...]
+//	lint [-skip SYSTEMS] GOLANGCI-LINT COMMIT [PATH...]
 //
 // It runs in the repository's root. Paths limit it to some files or directories.
 package main
@@ -13,11 +13,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,16 +27,18 @@ import (
 
 const cacheVariable = "GOLANGCI_LINT_CACHE"
 
-// structural are the linters from which no file is exempt.
-var structural = []string{"depguard", "forbidigo", "godoclint", "lll"}
+// mandatory are the linters from which no file is exempt.
+var mandatory = []string{"depguard", "forbidigo", "godoclint", "govet", "lll"}
 
 func main() {
 	log.SetFlags(0)
 	log.SetPrefix("lint: ")
-	if len(os.Args) < 3 {
-		log.Fatal("usage: lint GOLANGCI-LINT COMMIT [PATH...]")
+	skip := flag.String("skip", "", `skip the files that only these other systems build, such as "darwin js"`)
+	flag.Parse()
+	if flag.NArg() < 2 {
+		log.Fatal("usage: lint [-skip SYSTEMS] GOLANGCI-LINT COMMIT [PATH...]")
 	}
-	files, exempt, err := goFiles(os.Args[2], os.Args[3:])
+	files, exempt, err := goFiles(flag.Arg(1), flag.Args()[2:])
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -44,7 +48,11 @@ func main() {
 	}
 	total := 0
 	for _, j := range jobs {
-		findings, err := j.run(os.Args[1], exempt)
+		if j.goos != runtime.GOOS && slices.Contains(strings.Fields(*skip), j.goos) {
+			log.Printf("skipping %d files for %s", len(j.files), j.goos)
+			continue
+		}
+		findings, err := j.run(flag.Arg(0), exempt)
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -118,7 +126,7 @@ func (j *job) findings(root string, report []byte, exempt []string) (findings []
 	}
 	for _, issue := range parsed.Issues {
 		file, err := filepath.Rel(root, issue.Pos.Filename)
-		applies := slices.Contains(structural, issue.FromLinter) || !slices.Contains(exempt, file)
+		applies := slices.Contains(mandatory, issue.FromLinter) || !slices.Contains(exempt, file)
 		switch {
 		case issue.FromLinter == "typecheck" || (applies && slices.Contains(j.files, file)):
 			findings = append(findings,

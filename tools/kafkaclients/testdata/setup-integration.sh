@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs kcat, Kafka's jars, the Python clients and Python 3.11 for the old ones. The tests install KafkaJS with run.sh.
 set -eu
-sh ../pubsubtest/testdata/setup-integration.sh
+sh ../toolchains.sh python node java maven
 if ! python3.11 -c 'import ensurepip, venv' 2>/dev/null; then
 	apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq python3.11-venv >/dev/null || {
 		echo "setup: the old Kafka clients need python3.11 with the venv module in PATH" >&2

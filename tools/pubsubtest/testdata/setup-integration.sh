@@ -1,5 +1,8 @@
 #!/bin/sh
-# Checks the toolchains of the client libraries. The tests install the libraries
-# with run.sh, so that the downloads overlap the test of an idle stream.
+# Installs Google's client libraries. The tests of tools/guides and tools/handlertest can use them at the same time.
 set -eu
-exec sh "$(dirname "$0")/../../toolchains.sh" python node java maven
+cd "$(dirname "$0")"
+sh ../../toolchains.sh python node java maven
+for language in python node java; do
+	sh run.sh $language install
+done

@@ -2,5 +2,5 @@
 # Checks the toolchains and installs Kafka's jars.
 set -eu
 cd ..
-sh ../pubsubtest/testdata/setup-integration.sh
+sh ../toolchains.sh python node java maven
 sh ../../bench/peers/kafka.sh >/dev/null

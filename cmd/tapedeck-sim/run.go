@@ -27,6 +27,16 @@ type runCommand struct {
 	Picture string `type:"path" help:"If the history is not linearizable, write an HTML visualization to this file."`
 }
 
+// Validate is called by the parser.
+func (c *runCommand) Validate() error {
+	showsFaultRun := c.HTML != "" || c.Events != "" || c.History != "" || c.Picture != ""
+	if showsFaultRun && !c.hasFaultRun() {
+		return fmt.Errorf("--html, --events, --history and --picture show the fault run, which --suite %s lacks; "+
+			"use --trace", c.Suite)
+	}
+	return c.seedFlags.Validate()
+}
+
 // Run implements the command.
 func (c *runCommand) Run(out *output) error {
 	o, err := c.options()

@@ -44,12 +44,15 @@ func TestAllSuitesRunWhatEachRunsAlone(t *testing.T) {
 
 func TestFlagsThatASuiteWouldIgnoreAreRefused(t *testing.T) {
 	for flags, isValid := range map[string]bool{
-		"--no-contracts":              true,
-		"--no-contracts --suite=all":  false,
-		"--journal=own --suite=all":   true,
-		"--journal=own --suite=model": false,
+		"sweep --seeds=1 --no-contracts":              true,
+		"sweep --seeds=1 --no-contracts --suite=all":  false,
+		"sweep --seeds=1 --journal=own --suite=all":   true,
+		"sweep --seeds=1 --journal=own --suite=model": false,
+		"run --seed=1 --journal=own --suite=model":    false,
+		"run --seed=1 --events=1s..2s --suite=model":  false,
+		"run --seed=1 --trace --suite=model":          true,
 	} {
-		_, err := newParser(new(cli)).Parse(strings.Fields("sweep --seeds=1 " + flags))
+		_, err := newParser(new(cli)).Parse(strings.Fields(flags))
 		if (err == nil) != isValid {
 			t.Errorf("%s: got error %v", flags, err)
 		}

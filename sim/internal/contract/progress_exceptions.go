@@ -45,7 +45,7 @@ func (m *progressMonitor) mayTake(w *progressMember, msg *progressMessage) bool 
 	}
 	// After a crash, a last attempt goes to a member that holds nothing, and that member gets nothing else meanwhile.
 	// This is the limit "isolation".
-	if m.hasCrashed && m.cfg.Settings.MaxAttempts > 0 && len(w.calls) > 0 {
+	if m.crashedUntil > 0 && m.cfg.Settings.MaxAttempts > 0 && len(w.calls) > 0 {
 		return false
 	}
 	// With key order, a batch consumer runs one call per partition.
@@ -61,7 +61,9 @@ func (m *progressMonitor) mayTake(w *progressMember, msg *progressMessage) bool 
 // mayBePaced reports whether a message is a retry for which a member's breaker may be open. That needs ten dead letters
 // since the member has received a message with which it then succeeded.
 func (m *progressMonitor) mayBePaced(w *progressMember, msg *progressMessage) bool {
-	isRetry := msg.failures > 0 || msg.crashes > 0 || msg.WasReturned
+	// A response to a member that has crashed never arrives, but its messages were leased.
+	mayHaveBeenLeased := msg.publishedAt < m.crashedUntil
+	isRetry := msg.failures > 0 || msg.WasReturned || mayHaveBeenLeased
 	return isRetry && m.hasBreaker() && countBetween(m.givenUp, w.succeededFrom, forever) >= maxUnproven
 }
 

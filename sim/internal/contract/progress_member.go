@@ -90,13 +90,13 @@ func (w *progressMember) Crash() {
 	m := w.monitor
 	w.Leave()
 	w.Exit()
-	m.hasCrashed = true
+	m.crashedUntil = m.cfg.Now() + m.cfg.Settings.SessionTimeout
 	for msg := range m.Unsettled {
 		if msg.holder == w {
 			msg.crashes++
 		}
 	}
-	m.unhealthyUntil(m.cfg.Now() + m.cfg.Settings.SessionTimeout)
+	m.unhealthyUntil(m.crashedUntil)
 }
 
 // Break reports that every call of this member fails from now on.

@@ -44,10 +44,10 @@ type progressMonitor struct {
 	calls   []*progressCall // also those of members that have left
 	history progressHistory
 
-	healthyFrom time.Duration
-	pause       interval // from its confirmation to its earliest end
-	outage      progressOutage
-	hasCrashed  bool // some member
+	healthyFrom  time.Duration
+	pause        interval // from its confirmation to its earliest end
+	outage       progressOutage
+	crashedUntil time.Duration // the latest end of a crashed member's session; 0: none has crashed
 	// hasOtherTrouble says that more has gone wrong than a broken member, which may then be the best one left.
 	hasOtherTrouble bool
 	successes       []success

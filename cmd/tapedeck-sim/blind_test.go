@@ -35,15 +35,13 @@ func TestBlindSampleApplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, sample := range []string{"4", "5", "6"} {
-		bugs, err := readSample(filepath.Join(root, "scenarios", "blind", sample))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, b := range bugs {
-			if _, err := b.apply(root); err != nil {
-				t.Error(err)
-			}
+	bugs, err := readSample(filepath.Join(root, "scenarios", "blind", "7"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range bugs {
+		if _, err := b.apply(root); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -97,6 +97,9 @@ func (c *cluster) bulkOverload() {
 
 // bulkCatchUp restarts a node that has missed messages.
 func (c *cluster) bulkCatchUp() {
+	// This write makes the earlier commits durable. A node that had forgotten them would need their messages again.
+	c.once(publishTo(2, c.messages(1)...))
+	c.resolves(c.Diverging)
 	n, missed := c.anyNode(), 1+c.rand.IntN(2)
 	n.Crash(random.Pick(c.rand, config.KeepUnsynced, config.LoseUnsynced))
 	c.wait(5 * time.Second)

@@ -18,8 +18,13 @@ const bulkBytes = 128 << 10
 // sending its data over and over.
 func slowLinks(c *cluster) {
 	c.options.Harm.MixedSettings = 0
-	c.options.Limits.InflightBytes, c.options.Limits.WindowBytes = bulkBytes, 1<<10
-	c.options.Limits.InflightMessages = 0
+	l := &c.options.Limits
+	l.InflightBytes, l.InflightMessages = bulkBytes, 0
+	if copiesSegments := c.coin(); copiesSegments {
+		l.WindowBytes = 1 << 10
+	} else { // a follower catches up from the log
+		l.WindowBytes, l.WindowEntries, l.RecentBytes = 0, 0, 0
+	}
 	c.start(3)
 	c.admin(&call.CreateTopic{Name: "single", Settings: model.TopicSettings{Replicas: 1}})
 	c.subscribe("s", settings{Mode: c.anyMode()})

@@ -148,7 +148,7 @@ func (e *endpoint) record(from *senderState, m *postedMessage, result push.Resul
 	if from.unavailable >= 3 && result == push.Accepted {
 		e.run.probe(probePushResumed)
 	}
-	from.unavailable = 0
+	from.unavailable, from.probed = 0, 0
 	m.accepted = m.accepted || result == push.Accepted
 	m.blamable = m.blamable || result != push.Accepted
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/sim/internal/random"
 )
 
@@ -66,6 +67,9 @@ func drawTopicFeatures(s *random.Stream, o *Options) {
 		drawWithStore(s, o)
 	}
 	l.PubSub = random.Pick(s, 0, 0, 0, 0, 0, 0, 0, 0, 2, 2, 2, 3)
+	if o.Objects.Latency > 0 && l.Schedulers > 0 && l.Compact == 0 && s.IntN(2) == 0 {
+		o.Objects.LocalRetention = model.DefaultRetention // scheduled messages then stay on disk, however old they are
+	}
 }
 
 func drawGroupProtocol(s *random.Stream, o *Options) {

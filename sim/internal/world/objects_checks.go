@@ -266,7 +266,9 @@ func (b *Objects) Unfinished() string {
 			return fmt.Sprintf("tiering: group %d has not uploaded [%d, %d)", g.ID, m.TieredEnd(), m.MessagesEnd())
 		}
 		t, _ := cat.TopicByID(g.Topic)
-		evicts := model.OwnerOf(cat, t).Settings.LocalRetentionTime > 0 && !isStagedOnDisk(cat, t)
+		keep := model.OwnerOf(cat, t).Settings.LocalRetentionTime
+		outlastsRun := keep == model.DefaultRetention
+		evicts := keep > 0 && !outlastsRun && !isStagedOnDisk(cat, t)
 		if evicts && m.LocalStart() < m.Next() && !b.w.MayPauseDeletion(g.ID) {
 			return fmt.Sprintf("tiering: group %d has not evicted [%d, %d)", g.ID, m.LocalStart(), m.Next())
 		}

@@ -9,9 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tapedeck/tapedeck/cmd/tapedeck-sim/internal/overlay"
 	"github.com/tapedeck/tapedeck/internal/testkit/appreplay"
 	"github.com/tapedeck/tapedeck/sim"
 )
@@ -66,6 +69,28 @@ func TestIntegrationReplayIsExact(t *testing.T) {
 		fmt.Sprintf("repeated  %d distinct histories; 0 seeds", seeds)))
 	if *full {
 		t.Log(expectTest(t, []string{"--seeds=1..200"}, sim.Passed, "200 seeds or files, 0 failed, 1 skipped"))
+	}
+}
+
+// Shrinking starts from a plan with all of a seed's faults, so that plan must give the seed's run.
+func TestIntegrationReplayPlanOfASeed(t *testing.T) {
+	enterShop(t)
+	temp := t.TempDir()
+	toolchain, err := overlay.New(t.Context(), temp, nil)
+	mustSucceed(t, err)
+	binary := &testBinary{Path: filepath.Join(temp, "test"), Dir: ".", Temp: temp, Timeout: time.Minute}
+	mustSucceed(t, toolchain.BuildTest(t.Context(), ".", binary.Path, "-tags="))
+	for seed := range uint64(2) {
+		plan := appreplay.Plan{Test: "TestShop", Seed: seed + 1}
+		drawn, err := binary.Run(t.Context(), appreplay.Request{Plan: plan})
+		mustSucceed(t, err)
+		plan.Faults = drawn.Faults
+		planned, err := binary.Run(t.Context(), appreplay.Request{Plan: plan, Fixed: true})
+		mustSucceed(t, err)
+		if len(drawn.Faults) == 0 || len(drawn.Trace) == 0 || !slices.Equal(drawn.Trace, planned.Trace) {
+			t.Errorf("seed %d has %d faults, and its plan differs at %q", plan.Seed, len(drawn.Faults),
+				drawn.Difference(&planned))
+		}
 	}
 }
 

@@ -75,6 +75,11 @@ func Receive() (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Package json prepares a type at its first use, with locks and maps that draw from the seed's schedule. A request
+	// with faults has done that for Fault before the test begins, so one without must too, or their runs would differ.
+	if _, err := json.Marshal(Report{Faults: []Fault{{}}}); err != nil {
+		return nil, err
+	}
 	return r, json.Unmarshal(text, r)
 }
 

@@ -41,7 +41,7 @@ func (c *incident) keepsDeadLetters(handle handler) handler {
 
 // brokenWorker has five workers for four partitions. The first keeps one of them, and fails every message.
 func brokenWorker(c *incident) {
-	c.begin(c.keepsDeadLetters(func(context.Context, int) error { return errOutage }))
+	broken := c.begin(c.keepsDeadLetters(func(context.Context, int) error { return errOutage }))
 	for i := range 4 {
 		c.start(settings{Member: fmt.Sprint("worker-8", i), Concurrency: c.handlers}, succeed)
 	}
@@ -62,6 +62,7 @@ func brokenWorker(c *incident) {
 			c.t.Errorf("the row of %s is {%v}", m.GetId(), m.GetDiagnosis())
 		}
 	}
+	c.stop(broken) // as advised; without a partition, it cannot show that it works again
 	c.resolve()
 }
 

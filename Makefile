@@ -238,18 +238,19 @@ chaos: build $(if $(filter upgrade,$(SCENARIO)),build-releases) ## inject faults
 	$(GO) run ./tools/chaos -time $(TIME) -nodes $(NODES) -scenario $(SCENARIO) \
 		-old-bin bin/tapedeck-v$(LATEST) $(CHAOS)
 
-bench: build ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
+bench: build bin/bench-node.mjs ## benchmark three local nodes against the hardware baseline; QUICK=1 takes under a minute
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(if $(wildcard bin/bench-peers),$(GO) build -C bench/peers -o ../../bin/bench-peers .)
 	bin/suite $(if $(QUICK),--quick) $(if $(wildcard bin/bench-peers),--peers bin/bench-peers) $(BENCH)
 
 # Builds the programs of bench-peers, including the last release's suite.
-build-bench: build build-releases
+build-bench: build build-releases bin/bench-node.mjs
 	$(GO) build -o bin/ ./bench/physical ./bench/suite
 	$(GO) build -C bench/peers -o ../../bin/bench-peers .
 	sh tools/release.sh suite $(LATEST)
 
-PEERS = --peers bin/bench-peers --kafka "$$jars" --baseline bin/tapedeck-v$(LATEST) --baseline-client bin/suite-v$(LATEST)
+PEERS = --peers bin/bench-peers --kafka "$$jars" --baseline bin/tapedeck-v$(LATEST) --baseline-client bin/suite-v$(LATEST) \
+	--baseline-script bin/bench-node-v$(LATEST).mjs
 
 bench-peers: build-bench ## compare with Kafka, NATS JetStream and the last release (over an hour; needs Maven)
 	jars=$$(sh bench/peers/kafka.sh) && bin/suite $(PEERS) $(if $(QUICK),--quick) $(BENCH)

@@ -3,7 +3,7 @@
 # N is a release's cluster version, by default that of the last release.
 #   release.sh commit [N]   print the release's commit
 #   release.sh build [N]    write bin/tapedeck-vN
-#   release.sh suite [N]    write bin/suite-vN, the release's benchmark suite
+#   release.sh suite [N]    write bin/suite-vN and bin/bench-node-vN.mjs, the benchmarks with the release's clients
 #   release.sh worker [N]   write bin/handler-worker-vN and its .mjs, the release's workers of tools/handlertest
 #   release.sh api          fail if a public Go package changed incompatibly since the last release
 #   release.sh schema       the same for the protobuf schema (needs npm)
@@ -61,8 +61,14 @@ build)
 	go build -C "$source" -buildvcs=false -o "$root/bin/tapedeck-v$version" ./cmd/tapedeck
 	;;
 suite)
-	extract_once "$version"
-	go build -C "$source" -buildvcs=false -o "$root/bin/suite-v$version" ./bench/suite
+	extract "$version"
+	for folder in bench web/bench internal/testkit/ports internal/testkit/s3test; do
+		rm -rf "${tmp:?}/source/$folder"
+		cp -R "$folder" "$tmp/source/$folder"
+	done
+	go build -C "$tmp/source" -buildvcs=false -trimpath -o "$root/bin/suite-v$version" ./bench/suite
+	ln -s "$root/web/node_modules" "$tmp/source/web/node_modules"
+	web/node_modules/.bin/rolldown "$tmp/source/web/bench/src/main.ts" -p node -o "bin/bench-node-v$version.mjs"
 	;;
 worker)
 	extract "$version"

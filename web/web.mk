@@ -5,7 +5,7 @@ WEB_SCHEMA  := web/client/src/gen
 WEB_ASSETS  := node/live/internal/console/dist
 WEB_BUILD   := npm --prefix web run --silent build --workspace console -- --outDir
 
-.PHONY: bin/handler-worker bin/pubsub-worker bin/share-worker web web-current web-lint web-node web-test
+.PHONY: bin/bench-node.mjs bin/handler-worker bin/pubsub-worker bin/share-worker web web-current web-lint web-node web-test
 
 # Fails if Node.js is missing or too old for web/.
 web-node:
@@ -34,6 +34,10 @@ web-test: setup build build-releases $(WEB_MODULES) ## run the tests in web/, wi
 	cd web && npm test -- --workers 2 client/test/
 	skipped=client/test/$(if $(SLICE),'|'$$(sh tools/slices.sh skipped-web $(SLICE))) && \
 		cd web && npm test -- --pass-with-no-tests --grep-invert "$$skipped"
+
+# The Node.js clients of bench/suite.
+bin/bench-node.mjs: $(WEB_MODULES)
+	web/node_modules/.bin/rolldown web/bench/src/main.ts -p node -o $@
 
 # The workers of tools/handlertest, which builds them itself. Another run of it may be starting the script.
 bin/handler-worker: $(WEB_MODULES)

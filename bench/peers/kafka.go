@@ -101,6 +101,11 @@ func (t *kafkaTopic) Publish(ctx context.Context, m *workload.Message) error {
 	return nil
 }
 
+// Operate implements workload.Operator for KafkaJS.
+func (t *kafkaTopic) Operate(ctx context.Context, req *workload.Request, timer workload.Timer) error {
+	return workload.RunScript(ctx, req, timer, "kafka", t.name, t.brokers)
+}
+
 func (t *kafkaTopic) Stored(ctx context.Context) (sum int64, err error) {
 	ends, err := t.admin.ListEndOffsets(ctx, t.name)
 	ends.Each(func(o kadm.ListedOffset) { sum += o.Offset })

@@ -29,7 +29,7 @@ func serveNATS(sync, dir string) error {
 }
 
 // natsTopic has one stream per partition. A consumer reads only one stream, so workloads
-// with consumers use one.
+// with consumers or scripts use one.
 type natsTopic struct {
 	cluster *cluster
 	spec    *workload.Spec
@@ -84,7 +84,7 @@ func (c *cluster) connectToLeader(ctx context.Context,
 
 func (c *cluster) CreateTopic(ctx context.Context, name string, req *workload.Request) (workload.Topic, error) {
 	t := &natsTopic{cluster: c, spec: req.Spec, name: name, streams: make([]*natsStream, req.Spec.Partitions)}
-	if req.Spec.Subscriptions > 0 {
+	if req.Spec.Subscriptions > 0 || req.Spec.Kind == workload.Operation {
 		t.streams = t.streams[:1]
 	}
 	return t, workload.Parallel(len(t.streams), func(i int) (err error) {
@@ -134,6 +134,12 @@ func (t *natsTopic) Publish(_ context.Context, m *workload.Message) error {
 		s.pending <- natsPublish{future, m.Done}
 	}
 	return err
+}
+
+// Operate implements workload.Operator for nats.js.
+func (t *natsTopic) Operate(ctx context.Context, req *workload.Request, timer workload.Timer) error {
+	stream := t.streams[0]
+	return workload.RunScript(ctx, req, timer, "nats", stream.name, []string{stream.js.Conn().ConnectedAddr()})
 }
 
 func (t *natsTopic) Stored(ctx context.Context) (sum int64, err error) {

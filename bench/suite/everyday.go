@@ -159,7 +159,7 @@ func everydayTargets() (targets []everydayTarget) {
 	}
 	add("eight-partitions", workload.Tapedeck, rateHeadline, atLeast, 0.9, workload.KafkaDefault)
 	add("shared-50", workload.KafkaAPI, rateHeadline, atLeast, 1.2, workload.KafkaDefault)
-	return targets
+	return append(targets, defaultsTargets()...)
 }
 
 // everydayTargets compares the run with the targets for which it has both figures.

@@ -27,6 +27,7 @@ import (
 type options struct {
 	tapedeck, physical, peers string // binaries; no peers: they are left out
 	baseline, baselineClient  string
+	script, baselineScript    string
 	kafka                     string
 	dir, out                  string
 	quick, again, profile     bool
@@ -44,6 +45,8 @@ func main() {
 	var err error
 	if len(os.Args) == 5 && os.Args[1] == "driver" {
 		err = serveTapedeck(os.Args[3], os.Args[4], os.Args[2] == workload.TLS)
+	} else if len(os.Args) == 5 && os.Args[1] == "post" {
+		err = postRepeatedly(os.Args[2], os.Args[3], os.Args[4])
 	} else {
 		err = run(parseFlags())
 	}
@@ -59,6 +62,8 @@ func parseFlags() *options {
 	flag.StringVar(&o.baseline, "baseline", "", "another broker binary to compare with; empty skips it")
 	flag.StringVar(&o.baselineClient, "baseline-client", "",
 		"a build of this program that contains the baseline's client (default: this program)")
+	flag.StringVar(&o.script, "script", "bin/bench-node.mjs", "the bundle of web/bench")
+	flag.StringVar(&o.baselineScript, "baseline-script", "", "the same with the baseline's client (default: --script)")
 	flag.BoolVar(&o.secured, "secured", false, "also measure a cluster with TLS, tokens and permissions")
 	flag.StringVar(&o.physical, "physical", "bin/physical", "the physical reference binary; empty skips it")
 	flag.StringVar(&o.peers, "peers", "", "the NATS and Kafka benchmark binary; empty skips both")
@@ -109,7 +114,7 @@ func (o *options) plan() (plan []workload.Spec, err error) {
 	nats, kafka := o.peers != "", o.peers != "" && o.kafka != ""
 	available := map[string]bool{
 		workload.Tapedeck: true, workload.Baseline: o.baseline != "", workload.Physical: o.physical != "",
-		workload.Secured: o.secured, workload.BatchAPI: true, workload.WithoutIDs: true,
+		workload.Secured: o.secured, workload.BatchAPI: true, workload.WithoutIDs: true, workload.Tuned: true,
 		workload.KafkaAPI:         o.peers != "",
 		workload.BaselineKafkaAPI: o.peers != "" && o.baseline != "",
 		workload.NATSAlways:       nats, workload.NATSDefault: nats, workload.KafkaFsync: kafka, workload.KafkaDefault: kafka,
@@ -209,7 +214,9 @@ func (o *options) show(r *outcome) error {
 	if err := r.Table(os.Stdout); err != nil {
 		return err
 	}
-	for _, t := range []table{r.comparison(), r.shardTable(), r.everydayTable(), r.costsTable(), r.everydayTargets()} {
+	for _, t := range []table{
+		r.comparison(), r.shardTable(), r.everydayTable(), r.costsTable(), r.defaultsTable(), r.everydayTargets(),
+	} {
 		fmt.Print(t.plain())
 	}
 	fmt.Printf("written: %s, %s and %s\n", o.file(), report, html)

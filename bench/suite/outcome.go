@@ -17,6 +17,7 @@ type outcome struct {
 	*bench.Report
 	BatchAPI         *bench.Report `json:"batch_api,omitempty"`
 	WithoutIDs       *bench.Report `json:"without_ids,omitempty"`
+	Tuned            *bench.Report `json:"tuned,omitempty"`
 	KafkaAPI         *bench.Report `json:"kafka_api,omitempty"`
 	Baseline         *bench.Report `json:"baseline,omitempty"`
 	BaselineKafkaAPI *bench.Report `json:"baseline_kafka_api,omitempty"`
@@ -59,7 +60,7 @@ func (o *outcome) report(system string) **bench.Report {
 		workload.Secured: &o.Secured, workload.NATSAlways: &o.NATSAlways, workload.NATSDefault: &o.NATSDefault,
 		workload.KafkaFsync: &o.KafkaFsync, workload.KafkaDefault: &o.KafkaDefault, workload.BatchAPI: &o.BatchAPI,
 		workload.KafkaAPI: &o.KafkaAPI, workload.BaselineKafkaAPI: &o.BaselineKafkaAPI,
-		workload.WithoutIDs: &o.WithoutIDs,
+		workload.WithoutIDs: &o.WithoutIDs, workload.Tuned: &o.Tuned,
 	}[system]
 }
 
@@ -69,7 +70,7 @@ func label(system string) string {
 		workload.Secured: "secured", workload.NATSAlways: "NATS fsync", workload.NATSDefault: "NATS default",
 		workload.KafkaFsync: "Kafka fsync", workload.KafkaDefault: "Kafka default", workload.BatchAPI: "batch API",
 		workload.KafkaAPI: "Kafka API", workload.BaselineKafkaAPI: "baseline's Kafka API",
-		workload.WithoutIDs: "without IDs",
+		workload.WithoutIDs: "without IDs", workload.Tuned: "tuned",
 	}[system]
 }
 

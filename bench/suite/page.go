@@ -44,7 +44,7 @@ const profiledFleet = "shard-fleet"
 
 // onPage reports whether a run for the manual's page includes a workload.
 func onPage(w *workload.Spec) bool {
-	inTable := slices.Contains(pageWorkloads, w.Name) || len(w.Everyday) > 0
+	inTable := slices.Contains(pageWorkloads, w.Name) || len(w.Everyday) > 0 || w.Interface != ""
 	return inTable || w.Kind == workload.EndToEnd || w.Kind == workload.Idle || w.Name == profiledFleet
 }
 
@@ -109,7 +109,7 @@ func (o *outcome) writeReport(file string) error {
 		"Targets": o.targets(), "Results": o.resultsTable(), "Remarks": o.remarks(),
 		"Comparison": o.comparison(), "Regressions": o.regressions(), "Shard": o.shardTable(), "Limits": o.limitsTable(),
 		"Everyday": o.everydayTable(), "Costs": o.costsTable(), "EverydayTargets": o.everydayTargets(),
-		"Tails": o.tailTable(), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
+		"Defaults": o.defaultsTable(), "Tails": o.tailTable(), "IdlePercent": 100 * o.IdleCPU / max(o.IdleSeconds, 1),
 	})
 }
 

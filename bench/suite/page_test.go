@@ -35,6 +35,8 @@ func sampleOutcome() *outcome {
 	add("one-partition", workload.Baseline, 1, 100, 125, 125)
 	add("eight-partitions", workload.Physical, 1, 300)
 	add("eight-partitions", workload.Baseline, 1, 125, 125, 105)
+	add("go-publish-64", workload.Tapedeck, 1, 300)
+	add("go-publish-64", workload.NATSAlways, 1, 100)
 	add("end-to-end-1000", workload.Tapedeck, 5, 1000)
 	add("end-to-end-5000", workload.Tapedeck, 50, 5000)
 	add("end-to-end-10000", workload.Tapedeck, 5, 8000)
@@ -76,6 +78,8 @@ func TestPageFromSavedResults(t *testing.T) {
 	wantText(t, filepath.Join(dir, "full.md"),
 		"- filter: timeout",
 		"| fleet | franz-go | node cores | 0.50 | 0.25 | 0.50 | 1000.0 | 300.00 |",
+		"| go-publish-64 | 300 |  |  | - | - | 3.00 |",
+		"| go-publish-64 | Tapedeck | messages/s | at least 2 × NATS fsync | 3.00 | met |",
 		"| publish | franz-go | 4.0 | 10.0 | 2.50 |",
 		"| Tapedeck | 1000 | 5000 | 1000 |", // not 20000, because 5000 exceeds the limit
 		"| one-partition | 0.9 × physical | 1.00 (0.90–1.10) | met |",

@@ -46,6 +46,7 @@ func newScheduler(o *options, dir string) (*scheduler, error) {
 		add(workload.Tapedeck, self, "driver", transport, o.tapedeck)
 		add(workload.BatchAPI, self, "driver", transport, o.tapedeck)
 		add(workload.WithoutIDs, self, "driver", transport, o.tapedeck)
+		add(workload.Tuned, self, "driver", transport, o.tapedeck)
 		add(workload.Secured, self, "driver", workload.TLS, o.tapedeck)
 		add(workload.Baseline, cmp.Or(o.baselineClient, self), "driver", transport, o.baseline)
 		add(workload.KafkaAPI, o.peers, "driver", "tapedeck", transport, o.tapedeck)
@@ -187,6 +188,10 @@ func (s *scheduler) roundsOf(w *workload.Spec) int {
 func (s *scheduler) request(w *workload.Spec, system string) *workload.Request {
 	req := &workload.Request{System: system, Spec: w, Rounds: 1,
 		Warmup: time.Duration(float64(s.warmup) * w.Scale), Duration: time.Duration(float64(s.duration) * w.Scale)}
+	req.Script = s.script
+	if system == workload.Baseline {
+		req.Script = cmp.Or(s.baselineScript, s.script)
+	}
 	req.Duration = max(req.Duration, w.MinDuration)
 	switch w.Kind {
 	case workload.Behind, workload.Idle:

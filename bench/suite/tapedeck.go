@@ -11,6 +11,7 @@ import (
 	"time"
 
 	tapedeckv1 "github.com/tapedeck/tapedeck/api/tapedeck/v1"
+	"github.com/tapedeck/tapedeck/api/tapedeck/v1/tapedeckv1connect"
 	"github.com/tapedeck/tapedeck/bench"
 	"github.com/tapedeck/tapedeck/bench/internal/workload"
 	"github.com/tapedeck/tapedeck/client"
@@ -21,8 +22,9 @@ const nodeCount = workload.Replicas
 // tapedeck runs workloads against a Tapedeck cluster with the Go client.
 type tapedeck struct {
 	*workload.Nodes
-	client *client.Client
-	runner workload.Runner
+	client    *client.Client
+	generated []tapedeckv1connect.PubSubServiceClient
+	runner    workload.Runner
 }
 
 // startTapedeck starts a cluster in dir and connects to it.
@@ -32,6 +34,7 @@ func startTapedeck(ctx context.Context, binary, dir string, secured bool) (*tape
 		return nil, err
 	}
 	b := &tapedeck{Nodes: n}
+	b.generated = b.generatedClients()
 	b.runner = workload.Runner{Broker: b, Profile: n.Profile, Counters: n.Counters}
 	if b.client, err = b.newClient(); err != nil {
 		n.Close()
@@ -69,19 +72,7 @@ func (b *tapedeck) runFresh(ctx context.Context, req *workload.Request) (*bench.
 		return nil, err
 	}
 	defer fresh.Close()
-	if req.Spec.Kind == workload.Idle {
-		return fresh.idle(ctx, req)
-	}
-	drain := *req.Spec
-	drain.Kind = workload.Consume
-	r, err := fresh.runner.Run(ctx, &workload.Request{Spec: &drain})
-	if err != nil {
-		return nil, err
-	}
-	peak, err := fresh.memory("VmHWM")
-	r.Notes = append(r.Notes, fmt.Sprintf("the nodes used %.2f core-seconds and at most %.0f MiB",
-		r.Median.NodesCPU, peak/(1<<20)))
-	return r, err
+	return fresh.idle(ctx, req)
 }
 
 // run handles a request. Workloads that only Tapedeck runs use the generators of package bench.
@@ -90,7 +81,7 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 	if s == nil || s.Generic() {
 		return b.runner.Run(ctx, req)
 	}
-	if s.Kind == workload.Idle || s.Kind == workload.Queue {
+	if s.Kind == workload.Idle {
 		return b.runFresh(ctx, req)
 	}
 	load := bench.Load{Topic: "bench-" + s.Name, Partitions: uint32(s.Partitions), Replicas: nodeCount,
@@ -108,8 +99,6 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 		}.Run(ctx, b.client)
 	case workload.Zipf:
 		load.Zipf = 1.2
-	case workload.Publishers:
-		load.Publishers, load.Producers = 100, 4
 	}
 	waitForProfile := b.Profile(ctx, req)
 	result, err := bench.Publish(ctx, b.client, load, meter)
@@ -117,8 +106,15 @@ func (b *tapedeck) run(ctx context.Context, req *workload.Request) (_ *bench.Res
 }
 
 func (b *tapedeck) deleteTopic(ctx context.Context, name string) error {
-	bench.RemoveTopic(ctx, b.client, name)
+	if err := b.forceDelete(ctx, name); err != nil {
+		return err
+	}
 	return workload.AwaitNoSegments(ctx, b.Dir)
+}
+
+func (b *tapedeck) forceDelete(ctx context.Context, topic string) error {
+	_, err := b.client.DeleteTopic(ctx, &tapedeckv1.DeleteTopicRequest{Topic: topic, Force: true})
+	return err
 }
 
 type topic struct {
@@ -129,6 +125,7 @@ type topic struct {
 	clients   []*client.Client // of a fleet's producers and consumer
 	slots     []*slot          // filled on first use
 	hasIDs    bool
+	isTuned   bool
 }
 
 // slot avoids allocations per message.
@@ -145,6 +142,7 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 	}
 	t := &topic{tapedeck: b, name: name, spec: s, slots: make([]*slot, s.Window)}
 	t.hasIDs = s.IDs && req.System != workload.WithoutIDs
+	t.isTuned = s.Interface == "" || req.System == workload.Tuned
 	for range s.ProducersPerTopic() {
 		if err := t.addProducer(ctx); err != nil {
 			return nil, errors.Join(err, t.Delete(ctx))
@@ -153,8 +151,11 @@ func (b *tapedeck) CreateTopic(ctx context.Context, name string, req *workload.R
 	if req.System == workload.BatchAPI {
 		return newBatchTopic(t), nil
 	}
-	if s.Connect {
-		return newConnectTopic(ctx, t), b.awaitLeaders(ctx, name)
+	send := map[string]sender{
+		workload.GoPublish: t.publishAndWait, workload.JSONHTTP: t.publishJSON, workload.Protobuf: t.publishProtobuf,
+	}[s.Interface]
+	if send != nil && s.Backlog == 0 {
+		return newCallerTopic(ctx, t, send), b.awaitLeaders(ctx, name)
 	}
 	return t, nil
 }
@@ -175,10 +176,12 @@ func (t *topic) addProducer(ctx context.Context) error {
 	s := t.spec
 	opts := []client.ProducerOption{client.WithPendingLimits(2*s.Window*(s.MessageBytes+256), 2*s.Window)}
 	switch {
+	case !t.isTuned:
+		opts = nil
 	case s.Kind == workload.Fleet:
 		opts = append(opts, client.WithLinger(s.Linger))
 	case s.Rate == 0 && s.Window > 1:
-		opts = append(opts, client.WithLinger(-1))
+		opts = append(opts, client.WithLinger(-1)) // for the client of 0.7.0, which lingers by default
 	}
 	c, err := t.connect()
 	if err != nil {
@@ -242,10 +245,13 @@ type subscription struct {
 }
 
 func (t *topic) Subscribe(ctx context.Context, name string) (workload.Subscription, error) {
+	if t.spec.Interface == workload.GoTail {
+		return tail{t}, nil
+	}
 	req := &tapedeckv1.CreateSubscriptionRequest{Topic: t.name, Name: name}
 	if t.spec.Shared {
 		req.Mode, req.KeyOrdered = tapedeckv1.Mode_MODE_SHARED, t.spec.OrderedKeys > 0
-	} else if t.spec.Buffer > 10_000 { // the default limit would leave the buffer unused
+	} else if t.isTuned && t.spec.Buffer > 10_000 { // the default limit would leave the buffer unused
 		req.MaxInFlightPerMember = uint32(2 * t.spec.Buffer)
 	}
 	if t.spec.Filter {
@@ -265,8 +271,20 @@ func runPerMessage(stop context.Context, subscriber *client.Subscriber, handle f
 	})
 }
 
-func (s *subscription) Consume(ctx, stop context.Context, _ int, handle func([]byte)) error {
-	subscriber, err := s.consumer.Subscribe(ctx, s.path, client.WithBuffer(s.spec.Buffer))
+func (s *subscription) Consume(ctx, stop context.Context, worker int, handle func([]byte)) error {
+	switch s.spec.Interface {
+	case workload.JSONHTTP:
+		return s.pullJSON(ctx, stop, worker, handle)
+	case workload.Protobuf:
+		return s.pullProtobuf(ctx, stop, worker, handle)
+	case workload.Push:
+		return s.servePush(ctx, stop, handle)
+	}
+	var opts []client.SubscriberOption
+	if s.isTuned {
+		opts = append(opts, client.WithBuffer(s.spec.Buffer))
+	}
+	subscriber, err := s.consumer.Subscribe(ctx, s.path, opts...)
 	if err != nil {
 		return err
 	}

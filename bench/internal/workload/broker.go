@@ -32,6 +32,12 @@ type Topic interface {
 	Delete(ctx context.Context) error
 }
 
+// Flusher is a Topic that collects messages for its requests.
+type Flusher interface {
+	// Flush sends the messages of an incomplete request. It is not called at the same time as Publish.
+	Flush()
+}
+
 // Subscription is a durable position in a topic.
 type Subscription interface {
 	// Consume runs one worker until stop ends, then uses ctx to complete its last acks.
@@ -57,6 +63,7 @@ type Request struct {
 	Warmup, Duration time.Duration
 	Rounds           int    // for workloads that run all rounds in one request
 	Profile          string // path prefix of CPU profiles; empty disables profiling
+	Script           string // the bundle of web/bench
 }
 
 // Response is the result of a Request. A driver also sends one when its cluster is ready.

@@ -198,6 +198,19 @@ func (r *Runner) backlog(ctx context.Context, req *Request) (Topic, error) {
 	if topic := r.backlogs[key]; topic != nil {
 		return topic, nil
 	}
+	topic, err := r.filledTopic(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if r.backlogs == nil {
+		r.backlogs = map[string]Topic{}
+	}
+	r.backlogs[key] = topic
+	return topic, nil
+}
+
+// filledTopic returns a new topic with the workload's backlog.
+func (r *Runner) filledTopic(ctx context.Context, req *Request) (Topic, error) {
 	topic, err := r.Broker.CreateTopic(ctx, r.newName(), req)
 	if err != nil {
 		return nil, fmt.Errorf("create a topic: %w", err)
@@ -207,10 +220,6 @@ func (r *Runner) backlog(ctx context.Context, req *Request) (Topic, error) {
 	if err := newPublisher(topic, req.Spec, fail).fill(ctx, req.Spec.Backlog); err != nil {
 		return nil, errors.Join(err, cleanUp(ctx, topic.Delete))
 	}
-	if r.backlogs == nil {
-		r.backlogs = map[string]Topic{}
-	}
-	r.backlogs[key] = topic
 	return topic, nil
 }
 

@@ -14,6 +14,6 @@
 // disk work toward the quota, which can pause a thread for 15 ms per period for up to a minute after
 // heavy writes.
 //
-// The last release's own suite is the driver that measures its client. Request and its response must therefore stay
-// compatible with that release.
+// The driver that measures the last release's client is this suite, built in that release's source tree. The suite
+// must therefore compile with that client.
 package workload

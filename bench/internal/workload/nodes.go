@@ -60,7 +60,7 @@ func (n *Nodes) start(ctx context.Context, kafka bool) error {
 		n.Kafka = addresses[Replicas:]
 	}
 	for i, node := range n.Cluster.Nodes {
-		node.Flags = []string{"--pprof", n.pprof[i]}
+		node.Flags = []string{"--pprof", n.pprof[i], "--push-allow", "loopback"}
 		if kafka {
 			node.Flags = append(node.Flags, "--kafka-listen", n.Kafka[i])
 		}

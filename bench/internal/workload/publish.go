@@ -108,6 +108,9 @@ func (p *publisher) checkAcked() error {
 
 // verify waits until every sent message is acknowledged and the broker stores exactly that many.
 func (p *publisher) verify(ctx context.Context) error {
+	if f, collects := p.topic.(Flusher); collects {
+		f.Flush()
+	}
 	return Retry(ctx, func() error {
 		if err := p.checkAcked(); err != nil {
 			return err

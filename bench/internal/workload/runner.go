@@ -79,6 +79,8 @@ func (r *Runner) Run(ctx context.Context, req *Request) (*bench.Result, error) {
 		round = r.consume
 	case Fleet:
 		round = r.runFleet
+	case Operation:
+		round = r.operate
 	}
 	if err := round(ctx, req, result); err != nil {
 		return nil, err

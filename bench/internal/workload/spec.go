@@ -12,6 +12,7 @@ const (
 	Tapedeck         = "tapedeck"
 	BatchAPI         = "batch-api"   // Tapedeck with PublishBatch and RunBatch
 	WithoutIDs       = "without-ids" // Tapedeck, leaving out the IDs of a workload that has them
+	Tuned            = "tuned"       // Tapedeck with large buffers, in a workload with default options
 	KafkaAPI         = "kafka-api"   // Tapedeck with Kafka's client
 	Baseline         = "baseline"
 	BaselineKafkaAPI = "baseline-kafka-api" // the baseline with Kafka's client
@@ -24,8 +25,8 @@ const (
 )
 
 // Systems lists the systems in the order of the report.
-var Systems = []string{Tapedeck, BatchAPI, WithoutIDs, KafkaAPI, Baseline, BaselineKafkaAPI, Secured, Physical,
-	KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
+var Systems = []string{Tapedeck, BatchAPI, WithoutIDs, Tuned, KafkaAPI, Baseline, BaselineKafkaAPI, Secured,
+	Physical, KafkaFsync, KafkaDefault, NATSAlways, NATSDefault}
 
 // Transports, as arguments of drivers.
 const (
@@ -33,18 +34,17 @@ const (
 	TLS       = "tls"
 )
 
-// Kinds of workloads. Only the first four run on other brokers.
+// Kinds of workloads. Only the first five run on other brokers.
 const (
-	publish    = "publish"
-	EndToEnd   = "e2e"
-	Consume    = "consume"
-	Fleet      = "fleet" // many topics and clients, at a low rate each
-	Zipf       = "zipf"
-	Publishers = "publishers"
-	Behind     = "behind"
-	Idle       = "idle"
-	Failover   = "failover"
-	Queue      = "queue" // Consume on a new cluster, with its peak memory
+	publish   = "publish"
+	EndToEnd  = "e2e"
+	Consume   = "consume"
+	Fleet     = "fleet" // many topics and clients, at a low rate each
+	Operation = "operation"
+	Zipf      = "zipf"
+	Behind    = "behind"
+	Idle      = "idle"
+	Failover  = "failover"
 )
 
 const (
@@ -62,13 +62,17 @@ type Spec struct {
 	Kind         string  `json:"kind"`
 	Partitions   int     `json:"partitions"`
 	MessageBytes int     `json:"messageBytes"`
-	Window       int     `json:"window"`            // limit of unacknowledged publishes
-	Rate         float64 `json:"rate"`              // messages per second; 0 means unlimited
-	Connect      bool    `json:"connect,omitempty"` // use the generated Connect client
-	JSON         bool    `json:"json,omitempty"`    // payloads are JSON events instead of random bytes
-	Codec        string  `json:"codec,omitempty"`   // compression of Kafka's client: lz4 or zstd
-	TLS          bool    `json:"tls,omitempty"`     // runs on separate clusters that use TLS
-	IDs          bool    `json:"ids,omitempty"`     // each message has a unique ID, by which the broker deduplicates
+	Window       int     `json:"window"`          // limit of unacknowledged publishes
+	Rate         float64 `json:"rate"`            // messages per second; 0 means unlimited
+	JSON         bool    `json:"json,omitempty"`  // payloads are JSON events instead of random bytes
+	Codec        string  `json:"codec,omitempty"` // compression of Kafka's client: lz4 or zstd
+	TLS          bool    `json:"tls,omitempty"`   // runs on separate clusters that use TLS
+	IDs          bool    `json:"ids,omitempty"`   // each message has a unique ID, by which the broker deduplicates
+
+	// Interface is set if the client has default options. With a call that waits, Window/PerRequest callers make it.
+	Interface  string `json:"interface,omitempty"`
+	PerRequest int    `json:"perRequest,omitempty"` // messages
+	Operation  string `json:"operation,omitempty"`
 
 	Topics    int           `json:"topics,omitempty"`
 	Producers int           `json:"producers,omitempty"` // of all topics, each with a client of its own
@@ -95,7 +99,7 @@ type Spec struct {
 
 // Generic reports whether Runner generates the load itself.
 func (s *Spec) Generic() bool {
-	return s.Kind == publish || s.Kind == EndToEnd || s.Kind == Consume || s.Kind == Fleet
+	return s.Kind == publish || s.Kind == EndToEnd || s.Kind == Consume || s.Kind == Fleet || s.Kind == Operation
 }
 
 // ProducersPerTopic returns the number of producers that a Topic opens.
@@ -114,10 +118,13 @@ func (s *Spec) Supports(system string) bool {
 	if s.IDs {
 		return slices.Contains(withIDs, system)
 	}
+	if s.Interface != "" {
+		return slices.Contains(s.Systems, system)
+	}
 	switch system {
 	case Tapedeck, Baseline:
 		return s.Codec == ""
-	case Physical, BatchAPI, WithoutIDs:
+	case Physical, BatchAPI, WithoutIDs, Tuned:
 		return slices.Contains(s.Systems, system)
 	case KafkaAPI:
 		return s.Supports(KafkaDefault)
@@ -132,7 +139,7 @@ func (s *Spec) Supports(system string) bool {
 }
 
 // portable reports whether the drivers of all brokers can run the workload.
-func (s *Spec) portable() bool { return s.Generic() && !s.Connect && !s.Profile && s.Partitions <= 8 }
+func (s *Spec) portable() bool { return s.Generic() && !s.Profile && s.Partitions <= 8 }
 
 // Find returns the named workload, which must exist.
 func Find(name string) Spec {
@@ -174,7 +181,7 @@ func fleets() []Spec {
 		s := &fleets[i]
 		s.Kind, s.JSON, s.Partitions, s.Window = Fleet, true, 12, 16_384
 		s.Producers, s.Linger = 5*s.Topics, 5*time.Millisecond
-		s.Buffer = 2000 // the Go client's default
+		s.Buffer = 2000
 		if publishesLatency := s.Rate > 0 && !s.Search && !s.Profile; publishesLatency {
 			s.MinDuration = checkpointInterval
 		}
@@ -236,7 +243,7 @@ func All() []Spec {
 		}
 		all = append(all, s)
 	}
-	all = slices.Concat(all, fleets(), wideTopics(), events("lz4"), events("zstd"), []Spec{
+	all = slices.Concat(all, fleets(), wideTopics(), withDefaults(), events("lz4"), events("zstd"), []Spec{
 		{Name: "256-in-flight", Window: 256, Systems: perMessage, Quick: true},
 		{Name: "one-partition", Window: 8192, Systems: perMessage, Everyday: goClient, Quick: true},
 		{Name: "eight-partitions", Partitions: 8, Systems: append([]string{BatchAPI}, perMessage...), Everyday: goClient,
@@ -261,28 +268,15 @@ func All() []Spec {
 		{Name: "shard-8", Partitions: 8, Systems: releases, Scale: 2, Profile: true},
 		{Name: "shard-256", Partitions: 256, Window: 65_536, Systems: releases, Scale: 2, Profile: true},
 		{Name: "eight-partitions-zipf", Kind: Zipf, Partitions: 8, Systems: releases},
-		{Name: "100-publishers", Kind: Publishers, Partitions: 8, Systems: releases},
 		{Name: "128-partitions", Partitions: 128, Window: 65_536, Systems: releases},
-		{Name: "1000-partitions", Partitions: 1000, Window: 131_072, Systems: releases, Scale: 2},
 		{Name: "fan-out-100", Kind: Consume, Backlog: 1000, Subscriptions: 100, Buffer: 1000, Systems: defaults},
 		{Name: "filter", Kind: Consume, Window: 8192, Backlog: 100_000, Filter: true, Systems: defaults, Scale: 2. / 3},
-		{Name: "connect-publish", Partitions: 8, Window: 1600, Connect: true, Systems: []string{Tapedeck}},
-		{Name: "connect-consume", Kind: Consume, Partitions: 8, Backlog: 50_000, Buffer: 1000, Connect: true,
-			Systems: []string{Tapedeck}},
 		{Name: "gigabyte-behind", Kind: Behind, Partitions: 8, Backlog: 1_000_000, Systems: releases, Scale: 2. / 3},
 		{Name: "idle", Kind: Idle, Partitions: 1000, Systems: releases},
 		{Name: "idle-10000", Kind: Idle, Partitions: 10_000, Everyday: releases},
 		{Name: "failover", Kind: Failover, Window: 100_000, Rate: 2000, Systems: releases},
 	})
 	all = append(all, withTLS(all)...)
-	// These have no systems, so they run only with --systems.
-	for _, q := range []Spec{
-		{Name: "queue-1", Workers: 1}, {Name: "queue-50", Workers: 50}, {Name: "queue-500", Workers: 500},
-		{Name: "queue-keys-1", Workers: 1, OrderedKeys: 1000}, {Name: "queue-keys-50", Workers: 50, OrderedKeys: 1000},
-	} {
-		q.Kind, q.Shared, q.Subscriptions, q.Backlog, q.MessageBytes, q.Buffer = Queue, true, 1, 100_000, 100, 2000
-		all = append(all, q)
-	}
 	for i := range all {
 		all[i].setDefaults()
 	}
@@ -301,6 +295,7 @@ func (s *Spec) setDefaults() {
 	})
 	s.Partitions, s.MessageBytes = cmp.Or(s.Partitions, 1), cmp.Or(s.MessageBytes, 1024)
 	s.Window = cmp.Or(s.Window, 32_768)
+	s.PerRequest = cmp.Or(s.PerRequest, 1)
 	if s.Kind == Consume || s.Kind == EndToEnd || s.Kind == Fleet {
 		s.Subscriptions, s.Workers, s.Buffer = cmp.Or(s.Subscriptions, 1), cmp.Or(s.Workers, 1), cmp.Or(s.Buffer, 20_000)
 	}

@@ -33,7 +33,7 @@ const (
 )
 
 // burial is the leader's work on one partition's dead letters, step by step:
-// a producer is opened, the message read, its move replicated, its copy
+// a producer is opened, the messages read, their move replicated, their copies
 // published, its end replicated.
 type burial struct {
 	ask      uint64 // under way; 0: none
@@ -48,6 +48,8 @@ type burial struct {
 	size     int          // of its letter; 0: not known yet
 	cause    state.Cause  // of its last attempt
 	moving   bool         // the letter is part of the state
+
+	ending [len(causeNames)]uint64 // the letters of the move whose end is proposed, by cause
 }
 
 // asked names what an ask is for: a partition's dead letters, or a subscription's end.
@@ -166,7 +168,8 @@ func (m *Machine) openLetter(h group.Host, st *state.Subscription, p model.Parti
 			&call.OpenProducer{Name: fmt.Sprintf("dead-letters.%d.%d", st.ID(), p)})
 		return
 	}
-	m.ask(h, st.ID(), p, b, source.Partitions[p], &call.Read{Offset: offset, MaxBytes: 1})
+	t := m.terms(h, st.ID())
+	m.ask(h, st.ID(), p, b, source.Partitions[p], readForMove(st.Partition(p), &t, offset))
 }
 
 func (m *Machine) letterTopic(h group.Host, st *state.Subscription) (*model.Topic, bool) {
@@ -215,7 +218,8 @@ func (m *Machine) AskDone(h group.Host, ask uint64, resp call.Response, err *mod
 		m.advance(h, a.id)
 		return
 	} else if ok {
-		m.extract(h, ask, a, b.offset, res)
+		t := m.terms(h, a.id)
+		m.extract(h, ask, a, moveCandidates(st.Partition(a.source), &t, b.offset), res)
 		return
 	}
 	b.ask, b.trouble = 0, err
@@ -256,29 +260,26 @@ func startsWithGapAt(res *call.ReadResult, offset model.Offset) bool {
 	return len(res.Filtered) > 0 && res.Filtered[0].From <= offset && offset < res.Filtered[0].To
 }
 
-// beginLetter makes the copy of a message that was read and replicates its move.
+// beginLetter makes the copies of messages that were read and replicates their move.
 func (m *Machine) beginLetter(h group.Host, st *state.Subscription, p model.Partition, b *burial,
 	res *extracted) *model.Error {
 	part, t := st.Partition(p), m.terms(h, st.ID())
 	offset, condemned := firstCondemned(part, &t)
 	to, ok := m.letterTopic(h, st)
-	if !condemned || !ok || part.Move() != nil || offset != res.offset {
+	if !condemned || !ok || part.Move() != nil || offset != res.messages[0].offset {
 		return nil
 	}
-	msg := res.message
-	target := p % model.Partition(len(to.Partitions))
-	if len(msg.Key) > 0 {
-		target = batch.PartitionIn(to, msg.Key)
-	}
+	letters := m.collectLetters(h, st, p, to, res.messages)
+	target := letters.target
 	l := part.Letters()
 	if l.Producer == 0 {
 		l = state.Letters{Producer: b.producer, Epoch: b.epoch}
 	}
-	msg.Attributes = letterAttributes(h, st, p, res, part.Failure(offset), &t)
 	sequence := l.Sequence(to.ID, target)
 	c := &state.LetterCommand{ID: st.ID(), Source: p, Fence: part.Fence(), Producer: l.Producer, Epoch: l.Epoch,
 		Move: state.Move{Offset: offset, Topic: to.ID, Born: h.Catalog().Version(), Partition: target, Sequence: sequence,
-			Batch: batch.Encode([]batch.Message{msg},
+			More: letters.more,
+			Batch: batch.Encode(letters.letters,
 				batch.Options{Producer: l.Producer, Epoch: l.Epoch, Sequence: sequence})}}
 	b.size = len(c.Move.Batch)
 	if room := (letterRoom{}); !room.takes(m, m.lead.subscription(st.ID()), b.size) {
@@ -292,7 +293,7 @@ func (m *Machine) beginLetter(h group.Host, st *state.Subscription, p model.Part
 	return nil
 }
 
-func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, res *extracted, f *state.Failure,
+func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, res *sourceMessage, f *state.Failure,
 	t *terms) []batch.Attribute {
 	ref, topic, offset, own := st.Ref(), "", res.offset, res.message.Attributes
 	isPlacedByPublisher := false
@@ -305,7 +306,7 @@ func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, r
 		AttributePartition: strconv.FormatUint(uint64(p), 10), AttributeOffset: strconv.FormatUint(uint64(offset), 10),
 		AttributeAttempts:   strconv.FormatUint(uint64(f.Attempts()), 10),
 		attributeReason:     describeFailure(f, t.attempts),
-		attributeAppendTime: time.Unix(0, int64(res.appendTime)).UTC().Format(time.RFC3339Nano),
+		attributeAppendTime: time.Unix(0, int64(res.source.AppendTime())).UTC().Format(time.RFC3339Nano),
 	}
 	if def, ok := h.Catalog().SubscriptionByID(st.ID()); ok && def.Alias != "" {
 		added[AttributeAlias] = def.Alias
@@ -338,6 +339,7 @@ func letterAttributes(h group.Host, st *state.Subscription, p model.Partition, r
 // endLetter replicates the end of a move.
 func (m *Machine) endLetter(h group.Host, st *state.Subscription, p model.Partition, b *burial, lost bool) {
 	mv := st.Partition(p).Move()
+	b.ending = countCauses(st.Partition(p), b.cause)
 	b.busy = m.propose(h, &state.LetteredCommand{ID: st.ID(), Source: p, Topic: mv.Topic, Target: mv.Partition,
 		Sequence: mv.Sequence, Lost: lost, IsRecorded: m.terms(h, st.ID()).statesVerdicts})
 	if !b.busy {
@@ -350,7 +352,9 @@ func (m *Machine) letterApplied(h group.Host, id model.SubscriptionID, p model.P
 	if ls := m.lead.subscriptions[id]; ls != nil {
 		if b := ls.burials[p]; b != nil {
 			if b.busy = false; written {
-				m.deadLetters[b.cause]++
+				for cause, count := range b.ending {
+					m.deadLetters[cause] += count
+				}
 			}
 		}
 	}

@@ -20,7 +20,7 @@
 //	cause.go    why attempts failed; delay.go  redelivery delays, and extensions that survive a failover
 //	manage.go   seeks and sessions; kept.go  snapshots of cursors; expire.go  unused subscriptions
 //	handover.go members' reports, and the waits for their handlers; drain.go  members that are stopping
-//	bury.go     the steps of a dead letter; extract.go  decoding its message
+//	bury.go     the steps of a dead letter; extract.go  decoding its message; letter_batch.go  several at once
 //	discard.go  exhausted messages of a share group without dead letters
 //	loss.go     messages that retention deletes before their ack
 //	breaker.go  the rule for failures; breaker_entries.go  its verdicts in the log

@@ -83,9 +83,13 @@ func (g *graves) serve(w *world, to model.GroupID, req call.Request) (call.Respo
 		}
 		return &call.ProducerOpened{ID: model.ProducerID(p) + 1, Epoch: g.epochs[req.Name]}, nil
 	case *call.Read:
-		v := batch.Encode([]batch.Message{{Key: strconv.AppendUint(nil, uint64(req.Offset), 10)}}, batch.Options{})
-		v.Stamp(req.Offset, 1)
-		return &call.ReadResult{Run: v, Next: v.Next()}, nil
+		res := &call.ReadResult{Next: req.Offset + model.Offset(max(req.MaxMessages, 1))}
+		for offset := req.Offset; offset < res.Next; offset++ {
+			v := batch.Encode([]batch.Message{{Key: strconv.AppendUint(nil, uint64(offset), 10)}}, batch.Options{})
+			v.Stamp(offset, 1)
+			res.Run = append(res.Run, v...)
+		}
+		return res, nil
 	case *call.Append:
 		return g.store(w, to, batch.View(req.Batch))
 	}
@@ -99,8 +103,17 @@ func (g *graves) store(w *world, to model.GroupID, v batch.View) (call.Response,
 	if err != nil {
 		w.rt.Fatal(err)
 	}
+	appended := &call.Appended{}
+	for i, m := range ms {
+		key := sequenceOf{to, v.Producer(), v.Epoch(), v.Sequence() + model.Sequence(i)}
+		appended.Duplicate = g.storeOne(w, key, m)
+	}
+	return appended, nil
+}
+
+func (g *graves) storeOne(w *world, key sequenceOf, m batch.Message) (isDuplicate bool) {
 	var at grave
-	for _, a := range ms[0].Attributes {
+	for _, a := range m.Attributes {
 		n, _ := strconv.ParseUint(a.Value, 10, 64)
 		switch a.Name {
 		case AttributePartition:
@@ -109,18 +122,17 @@ func (g *graves) store(w *world, to model.GroupID, v batch.View) (call.Response,
 			at.offset = model.Offset(n)
 		}
 	}
-	key := sequenceOf{to, v.Producer(), v.Epoch(), v.Sequence()}
 	if before, ok := g.stored[key]; ok {
 		if before != at {
 			w.rt.Fatalf("sequence %+v is used for %+v and %+v", key, before, at)
 		}
-		return &call.Appended{Duplicate: true}, nil
+		return true
 	}
 	if key.sequence > 0 {
-		if _, ok := g.stored[sequenceOf{to, key.producer, key.epoch, key.sequence - 1}]; !ok {
+		if _, ok := g.stored[sequenceOf{key.group, key.producer, key.epoch, key.sequence - 1}]; !ok {
 			w.rt.Fatalf("sequence %+v leaves a gap", key)
 		}
 	}
 	g.stored[key] = at
-	return &call.Appended{}, nil
+	return false
 }

@@ -30,6 +30,8 @@ type cemetery struct {
 	unknown bool                   // the target forgot all producers
 	size    int                    // of what comes before the poison
 	extra   []batch.Attribute      // of the poison
+	// keys, if set, makes a read return all that it asks for, in a batch per message with the key of its offset.
+	keys []string
 }
 
 type sequenceOf struct {
@@ -87,6 +89,10 @@ func (c *cemetery) answerAsk(a grouptest.Ask) {
 			m.AskDone(c.Host, a.ID, nil, err)
 			return
 		}
+		if c.keys != nil {
+			m.AskDone(c.Host, a.ID, c.readKeys(req), nil)
+			return
+		}
 		v := batch.Encode([]batch.Message{{Payload: append([]byte("before"), make([]byte, c.size)...)},
 			{Key: []byte("k"), Payload: []byte("poison"),
 				Attributes: append(slices.Clone(c.extra), batch.Attribute{Name: "kind", Value: "bad"})}},
@@ -129,7 +135,11 @@ func (c *cemetery) store(g model.GroupID, req *call.Append) (*call.Appended, *mo
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.letters, c.stored[key] = append(c.letters, ms...), at
+	c.letters = append(c.letters, ms...)
+	for range ms {
+		c.stored[key] = at
+		key.sequence++
+	}
 	return &call.Appended{Base: at}, nil
 }
 

@@ -311,6 +311,7 @@ var commandFields = map[Kind]tagged.Fields[Command]{
 	KindDetachedLease: leaseFields(),
 	KindScanningLease: leaseFields(),
 	KindSkipMessage:   skipFields(),
+	KindLetter:        letterFields(),
 	KindLettered:      tagged.Of(isRecordedField(1, func(c Command) *bool { return &c.(*LetteredCommand).IsRecorded })),
 	KindReason: tagged.Of(
 		tagged.Value(1, "the time of a failure", compat.V6,

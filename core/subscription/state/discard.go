@@ -58,7 +58,5 @@ func (v *DiscardCommand) apply(s *State) Outcome {
 // IsDiscardable is false for a message whose dead letter is being written, from before its topic was unset,
 // and for one that a consumer holds, from before the limit was lowered.
 func (p *Partition) IsDiscardable(o model.Offset, attempts uint32) bool {
-	mv := p.letters.move
-	isMoving := mv != nil && !mv.Void && mv.Offset == o
-	return !isMoving && !p.leases.IsLeased(o) && p.Failure(o).Exhausted(attempts)
+	return !p.isBeingDeadLettered(o) && !p.leases.IsLeased(o) && p.Failure(o).Exhausted(attempts)
 }

@@ -3,8 +3,11 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
+	"github.com/tapedeck/tapedeck/core/compat"
+	"github.com/tapedeck/tapedeck/core/internal/tagged"
 	"github.com/tapedeck/tapedeck/core/model"
 	"github.com/tapedeck/tapedeck/core/wire"
 )
@@ -27,8 +30,8 @@ type LetterSequence struct {
 	Next      model.Sequence
 }
 
-// Move is a dead letter on its way. It carries the message: retention of its
-// topic cannot take it any more.
+// Move is a batch of dead letters on its way. It carries the messages: retention of their
+// topic cannot take them any more.
 type Move struct {
 	Offset    model.Offset
 	Topic     model.TopicID   // where to
@@ -37,6 +40,80 @@ type Move struct {
 	Sequence  model.Sequence
 	Batch     []byte // unstamped; never handed out, only copies of it are
 	Void      bool   // a seek came after: its end acks nothing
+	// More has the offsets of the batch's messages after the first, from cluster version 8 on. Nothing changes it.
+	More Intervals
+}
+
+// Offsets returns the offsets of all its messages.
+func (m *Move) Offsets() Intervals {
+	offsets := slices.Clone(m.More)
+	offsets.Add(Interval{m.Offset, m.Offset + 1})
+	return offsets
+}
+
+// nextSequence is that of the letter after the batch.
+func (m *Move) nextSequence() model.Sequence {
+	return m.Sequence + 1 + model.Sequence(m.More.Within(0, math.MaxUint64))
+}
+
+// takesAnyOf reports whether its end will ack a message of [from, to). The move may be nil.
+func (m *Move) takesAnyOf(from, to model.Offset) bool {
+	if m == nil || m.Void {
+		return false
+	}
+	return (from <= m.Offset && m.Offset < to) || m.More.Within(from, to) > 0
+}
+
+// nextFrom returns the offset of its first message from an offset on. The move may be nil.
+func (m *Move) nextFrom(o model.Offset) (next model.Offset, ok bool) {
+	if m == nil {
+		return 0, false
+	}
+	if m.Offset >= o {
+		return m.Offset, true
+	}
+	if i := m.More.At(o); i < len(m.More) {
+		return max(m.More[i].From, o), true
+	}
+	return 0, false
+}
+
+// isBeingDeadLettered reports whether a message's dead letter may be stored already, although its topic has not
+// said so.
+func (p *Partition) isBeingDeadLettered(o model.Offset) bool {
+	return p.letters.move.takesAnyOf(o, o+1)
+}
+
+// unackedOf returns those of a move's messages that are not acked.
+func (p *Partition) unackedOf(mv *Move) (unacked Intervals) {
+	for _, x := range mv.Offsets() {
+		if from := max(x.From, p.cursor); from < x.To {
+			unacked = append(unacked, p.acked.Holes(from, x.To)...)
+		}
+	}
+	return unacked
+}
+
+// hasLetterBatch reports whether a move has several messages. Only then does a snapshot need codeLetterBatches.
+func (s *Subscription) hasLetterBatch() bool {
+	return slices.ContainsFunc(s.partitions, func(p Partition) bool {
+		return p.letters.move != nil && len(p.letters.move.More) > 0
+	})
+}
+
+// codeLetterBatches codes fields of snapshot format 15.
+func (s *Subscription) codeLetterBatches(c *wire.Codec) {
+	for p := range s.partitions {
+		if mv := s.partitions[p].letters.move; mv != nil {
+			codeIntervals(c, &mv.More)
+		}
+	}
+}
+
+// letterFields are the fields that were added to LetterCommand.
+func letterFields() tagged.Fields[Command] {
+	return tagged.Of(tagged.List(1, "a batch of dead letters", compat.V8,
+		func(c Command) *Intervals { return &c.(*LetterCommand).Move.More }, codeIntervals))
 }
 
 func compareLetters(a, b LetterSequence) int {
@@ -102,10 +179,13 @@ func (p *Partition) checkLetters() error {
 		}
 	}
 	if mv := l.move; mv != nil {
-		if l.Producer == 0 || l.Sequence(mv.Topic, mv.Partition) != mv.Sequence+1 {
+		if l.Producer == 0 || l.Sequence(mv.Topic, mv.Partition) != mv.nextSequence() {
 			return fmt.Errorf("the dead letter of offset %d has a sequence but no producer", mv.Offset)
 		}
-		if !mv.Void && p.IsAcked(mv.Offset) {
+		if err := mv.More.check(mv.Offset); err != nil {
+			return fmt.Errorf("the dead letters after offset %d: %w", mv.Offset, err)
+		}
+		if !mv.Void && len(p.unackedOf(mv)) == 0 {
 			return fmt.Errorf("the dead letter of offset %d is acked", mv.Offset)
 		}
 	}
@@ -165,16 +245,20 @@ func (v *LetterCommand) apply(s *State) Outcome {
 	}
 	part := &sub.partitions[v.Source]
 	l := &part.letters
-	if part.fence != v.Fence || part.IsAcked(v.Move.Offset) || l.move != nil {
+	if part.fence != v.Fence || l.move != nil || v.Move.More.check(v.Move.Offset) != nil {
+		return Outcome{}
+	}
+	unacked := part.unackedOf(&v.Move)
+	if isAnyAcked := len(unacked) == 0 || !slices.Equal(unacked, v.Move.Offsets()); isAnyAcked {
 		return Outcome{}
 	}
 	if l.Producer != v.Producer || l.Epoch != v.Epoch {
 		*l = Letters{Producer: v.Producer, Epoch: v.Epoch}
 	}
-	if l.Sequence(v.Move.Topic, v.Move.Partition) != v.Move.Sequence || v.Move.Sequence+1 == 0 {
+	if l.Sequence(v.Move.Topic, v.Move.Partition) != v.Move.Sequence || v.Move.nextSequence() <= v.Move.Sequence {
 		return Outcome{}
 	}
-	l.setSequence(LetterSequence{v.Move.Topic, v.Move.Partition, v.Move.Sequence + 1})
+	l.setSequence(LetterSequence{v.Move.Topic, v.Move.Partition, v.Move.nextSequence()})
 	mv := v.Move
 	l.move = &mv
 	return Outcome{}
@@ -194,19 +278,21 @@ func (v *LetteredCommand) apply(s *State) Outcome {
 	if mv.Void || v.Lost {
 		return Outcome{}
 	}
-	moved := Interval{mv.Offset, mv.Offset + 1}
-	part.acked.Add(moved)
+	moved := part.unackedOf(mv)
+	for _, x := range moved {
+		part.acked.Add(x)
+	}
 	part.settle()
 	if v.IsRecorded {
-		sub.recordGivenUp(v.Source, Intervals{moved})
+		sub.recordGivenUp(v.Source, moved)
 	}
 	return Outcome{}
 }
 
-// dropAcked forgets the move's hold on a message that was acked after all: its
-// copy is still made.
+// dropAcked forgets the move's hold on messages that were all acked after all: their
+// copies are still made.
 func (p *Partition) dropAcked() {
-	if mv := p.letters.move; mv != nil && !mv.Void && p.IsAcked(mv.Offset) {
+	if mv := p.letters.move; mv != nil && !mv.Void && len(p.unackedOf(mv)) == 0 {
 		void := *mv // an ack that is taken back in whole must find it as it was
 		void.Void = true
 		p.letters.move = &void

@@ -64,7 +64,9 @@ func (p *Partition) unhandled(from, to model.Offset) Intervals {
 	}
 	handled := slices.Clone(p.acked)
 	if mv := p.letters.move; mv != nil && !mv.Void {
-		handled.Add(Interval{mv.Offset, mv.Offset + 1})
+		for _, x := range mv.Offsets() {
+			handled.Add(x)
+		}
 	}
 	for l := range p.leases.All() {
 		if l.State == lease.Held { // its ack only waits for an earlier message of its key

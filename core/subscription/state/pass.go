@@ -69,9 +69,9 @@ func (s *Subscription) pass(passes []Pass, limit int) {
 
 // hasStateIn reports whether the ack of a range can change more than the acked ranges.
 func (p *Partition) hasStateIn(x Interval) bool {
-	tracked, failed, move := p.leases.Next(x.From), p.FailedAt(x.From), p.letters.move
+	tracked, failed := p.leases.Next(x.From), p.FailedAt(x.From)
 	hasTracked := !tracked.IsEmpty() && tracked.From < x.To
 	hasFailed := failed < len(p.failed) && p.failed[failed].offset < x.To
-	hasMove := move != nil && x.From <= move.Offset && move.Offset < x.To
+	hasMove := p.letters.move.takesAnyOf(x.From, x.To)
 	return x.From == p.cursor || hasTracked || hasFailed || hasMove
 }

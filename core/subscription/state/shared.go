@@ -60,10 +60,7 @@ func (p *Partition) Leased() uint64 {
 // Closed says whether a message is on its way to the dead letters: its attempts
 // are used up, or it is being moved.
 func (p *Partition) Closed(o model.Offset, attempts uint32) bool {
-	if mv := p.letters.move; mv != nil && !mv.Void && mv.Offset == o {
-		return true
-	}
-	return p.Failure(o).Exhausted(attempts)
+	return p.isBeingDeadLettered(o) || p.Failure(o).Exhausted(attempts)
 }
 
 // taking is what one pull takes of one partition.
@@ -130,8 +127,8 @@ func (p *Partition) RunFrom(from, to model.Offset) Interval {
 	if k := p.FailedAt(o); k < len(p.failed) {
 		to = min(to, max(p.failed[k].offset, o+1))
 	}
-	if mv := p.letters.move; mv != nil && mv.Offset >= o {
-		to = min(to, max(mv.Offset, o+1))
+	if moving, ok := p.letters.move.nextFrom(o); ok {
+		to = min(to, max(moving, o+1))
 	}
 	return Interval{o, to}
 }

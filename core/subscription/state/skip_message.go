@@ -105,13 +105,6 @@ func (v *SkipMessageCommand) apply(s *State) Outcome {
 	return v.giveUp(sub, []model.Offset{offset}, []HandlerError{{offset, v.LastError}})
 }
 
-// isBeingDeadLettered reports whether a message's dead letter may be stored already, although its topic has not
-// said so.
-func (p *Partition) isBeingDeadLettered(o model.Offset) bool {
-	mv := p.letters.move
-	return mv != nil && !mv.Void && mv.Offset == o
-}
-
 // applyRange passes over the messages that need no skip, so an operator can repeat it.
 func (v *SkipMessageCommand) applyRange(sub *Subscription) Outcome {
 	if err := v.CheckRange(); err != nil {

@@ -16,7 +16,7 @@ import (
 // epochsVersion likewise says that their offsets have leader epochs.
 // controlsVersion adds pauses, circuit breakers, since when messages have been failing, buffered leases
 // and exactly-once delivery. consumersVersion adds what is known of the members' clients, and the losses.
-// breakerVersion adds the counts of unproven dead letters, and the given-up offsets.
+// breakerVersion adds the counts of unproven dead letters, the given-up offsets, and batches of dead letters.
 const (
 	snapshotVersion  = 8
 	timersVersion    = 9
@@ -45,7 +45,7 @@ type snapshot struct {
 func (v *snapshot) Code(c *wire.Codec) {
 	version := uint8(snapshotVersion)
 	hasLosses := v.groupsNeedV7 || slices.ContainsFunc(v.subscriptions, (*Subscription).hasLosses)
-	needsV8 := func(s *Subscription) bool { return s.count.Unproven > 0 || s.HasGivenUp() }
+	needsV8 := func(s *Subscription) bool { return s.count.Unproven > 0 || s.HasGivenUp() || s.hasLetterBatch() }
 	if c.Decoding || v.groupsNeedV8 || slices.ContainsFunc(v.subscriptions, needsV8) {
 		version = breakerVersion
 	} else if hasLosses || slices.ContainsFunc(v.subscriptions, (*Subscription).hasConsumers) {
@@ -101,6 +101,7 @@ func (v *snapshot) Code(c *wire.Codec) {
 		if version >= breakerVersion {
 			(*s).count.code(c)
 			(*s).codeGivenUp(c)
+			(*s).codeLetterBatches(c)
 		}
 	})
 	if version >= causesVersion {

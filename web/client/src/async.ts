@@ -26,6 +26,37 @@ export class Condition {
   }
 }
 
+/**
+ * A condition that changes with every message. Handlers that wait for no I/O follow each other within one task, during
+ * which no request gets anywhere. Waking the loops that make requests would cost more than such a handler.
+ */
+export class FrequentCondition extends Condition {
+  /** Is notified once for all changes of a task, after that task. */
+  readonly perTask = new Condition();
+  #isScheduled = false;
+
+  override notify(): void {
+    super.notify();
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void nextTask().then(() => {
+      this.#isScheduled = false;
+      this.perTask.notify();
+    });
+  }
+}
+
+/** Resolves in a later task. It uses no timer, because browsers delay those by up to a minute in a hidden tab. */
+export function nextTask(): Promise<void> {
+  const { setImmediate } = globalThis as { setImmediate?: (callback: () => void) => unknown };
+  return new Promise((resolve) => {
+    if (setImmediate) return void setImmediate(resolve);
+    const { port1, port2 } = new MessageChannel();
+    port1.onmessage = () => resolve(port1.close());
+    port2.postMessage(undefined);
+  });
+}
+
 /** Resolves after the delay, or earlier if the signal aborts. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Condition().wait(signal, ms);

@@ -207,7 +207,10 @@ export class Calls {
         else this.#nextCheck = Math.min(this.#nextCheck, call.limit);
       }
       for (const call of this.#open) this.#nextCheck = Math.min(this.#nextCheck, this.#dueAt(call));
-      await this.#member.changed.wait(signal, this.#nextCheck === Infinity ? undefined : this.#nextCheck - time);
+      await this.#member.changed.perTask.wait(
+        signal,
+        this.#nextCheck === Infinity ? undefined : this.#nextCheck - time,
+      );
     }
   }
 

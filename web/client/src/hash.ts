@@ -45,24 +45,29 @@ export function keyHash(key: string | Uint8Array): bigint {
 /** The 32-bit MurmurHash2 with Kafka's seed. */
 function murmur2(bytes: Uint8Array): number {
   const mix = (n: number) => Math.imul(n, 0x5bd1e995);
-  const view = new DataView(bytes.buffer);
   let hash = 0x9747b28c ^ bytes.length;
   let at = 0;
   for (; at + 4 <= bytes.length; at += 4) {
-    const word = mix(view.getInt32(at, true));
+    // A DataView would move a short array's bytes out of the JavaScript heap, which costs more than the hash.
+    const word = mix(bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24));
     hash = mix(hash) ^ mix(word ^ (word >>> 24));
   }
-  if (at < bytes.length) hash = mix(bytes.subarray(at).reduce((sum, byte, i) => sum ^ (byte << (8 * i)), hash));
+  for (let i = at; i < bytes.length; i++) hash ^= bytes[i]! << (8 * (i - at));
+  if (at < bytes.length) hash = mix(hash);
   hash = mix(hash ^ (hash >>> 13));
   return hash ^ (hash >>> 15);
 }
 
 /** Returns the partition of a non-empty key. `admin.getTopic` reports a topic's `partitions` and `keyHash`. */
 export function partitionFor(key: string | Uint8Array, partitions: number, hash: KeyHash): number {
-  const count = integer("partitions", partitions, 1);
+  return partitionOfBytes(toBytes("key", key), integer("partitions", partitions, 1), hash);
+}
+
+/** Is `partitionFor` with arguments that need no check. */
+export function partitionOfBytes(key: Uint8Array, count: number, hash: KeyHash): number {
   switch (hash) {
     case KeyHash.MURMUR2:
-      return (murmur2(toBytes("key", key)) & 0x7fffffff) % count;
+      return (murmur2(key) & 0x7fffffff) % count;
     case KeyHash.XXH64:
     case KeyHash.UNSPECIFIED:
       return Number(keyHash(key) % BigInt(count));

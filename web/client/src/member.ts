@@ -5,7 +5,7 @@ import { durationFromMs, durationMs, timestampNow } from "@bufbuild/protobuf/wkt
 import { Code } from "@connectrpc/connect";
 import { AckQueue, maxOffsetsPerRequest } from "./acks.js";
 import { Mode, type Assignment, type GetSubscriptionResponse, type PullResponse } from "./api.js";
-import { backoffMs, Condition, ranOutOfTime, sleep } from "./async.js";
+import { backoffMs, FrequentCondition, ranOutOfTime, sleep } from "./async.js";
 import { callSafely, PartitionCallbacks } from "./callbacks.js";
 import { monotonicNow, now } from "./clock.js";
 import type { Connection } from "./connection.js";
@@ -55,8 +55,8 @@ const ackIntervalMs = 100;
 /** Runs a member's session: one loop each for pulls, acks, nacks, heartbeats, settings and overdue messages. */
 export class Member {
   readonly leases = new Leases();
-  /** Notified after every change to the leases, the queues or `fatal`. */
-  readonly changed = new Condition();
+  /** Notified after every change to the leases, the queues or `fatal`. The loops wait for its `perTask`. */
+  readonly changed = new FrequentCondition();
   readonly identity: { subscription: string; member: string };
   readonly ownership = new Ownership(this.leases, (partition, isGained) => this.#callbacks.note(partition, isGained));
   fatal: TapedeckError | undefined;
@@ -101,7 +101,7 @@ export class Member {
     if (options.static && !options.member) throw invalid("static", "requires a member name");
     this.#connection = connection;
     this.#options = options;
-    this.#maxMessages = options.maxMessages ?? 1000;
+    this.#maxMessages = options.maxMessages ?? maxOffsetsPerRequest;
     this.#maxBytes = options.maxBytes ?? 16 << 20;
     this.identity = { subscription, member: options.member || randomName() };
     this.#callbacks = new PartitionCallbacks(options, this.changed, (error) => this.reportException(error));
@@ -188,7 +188,7 @@ export class Member {
     while (!signal.aborted) {
       this.#giveBackOverdue(now());
       if (this.leases.hasQueued) await sleep(returnIntervalMs, signal);
-      else await this.changed.wait(signal);
+      else await this.changed.perTask.wait(signal);
     }
   }
 
@@ -394,7 +394,7 @@ export class Member {
       const isRepetition = firstSentAt !== undefined;
       const isDrained = this.#drain !== undefined && !isRepetition;
       if (isDrained || !this.#mayPull()) {
-        await this.changed.wait(signal);
+        await this.changed.perTask.wait(signal);
         continue;
       }
       const room = this.#waiting.room(now());
@@ -446,7 +446,7 @@ export class Member {
 
   async #waitForCapacity(nextDueAt: number, signal: AbortSignal): Promise<void> {
     this.#awaitsCapacity = true;
-    await this.changed.wait(signal, nextDueAt === Infinity ? undefined : nextDueAt - now());
+    await this.changed.perTask.wait(signal, nextDueAt === Infinity ? undefined : nextDueAt - now());
     this.#awaitsCapacity = false;
   }
 
@@ -507,12 +507,12 @@ export class Member {
     while (!signal.aborted) {
       const remainingMs = sentAt + ackIntervalMs - monotonicNow();
       if (remainingMs > 0 && failures === 0 && this.#mayGatherAcks()) {
-        await this.changed.wait(signal, remainingMs);
+        await this.changed.perTask.wait(signal, remainingMs);
         continue;
       }
       const batch = this.#acks.next();
       if (batch.length === 0) {
-        await this.changed.wait(signal);
+        await this.changed.perTask.wait(signal);
         continue;
       }
       sentAt = monotonicNow();
@@ -545,7 +545,7 @@ export class Member {
       const hasNewAck = () => throttled && this.#acks.pending.length > queued;
       const retryAt = monotonicNow() + backoffMs(failures, transient[0]!.retryAfterMs);
       while (!signal.aborted && monotonicNow() < retryAt && !hasNewAck()) {
-        await this.changed.wait(signal, retryAt - monotonicNow());
+        await this.changed.perTask.wait(signal, retryAt - monotonicNow());
       }
     }
   }
@@ -582,7 +582,7 @@ export class Member {
     let nackSequence = BigInt(Date.now()) << 16n;
     while (!signal.aborted) {
       if (this.#nacks.length === 0) {
-        await this.changed.wait(signal);
+        await this.changed.perTask.wait(signal);
         continue;
       }
       // A response has only one error, so each request covers one partition.
@@ -646,7 +646,7 @@ export class Member {
       const hasNews = this.ownership.hasRelease(this.#isFlushed) || this.#drain?.hasNews(this.#pullResponses);
       const isDue = remainingMs <= 0 || this.ownership.needsHeartbeat || hasNews;
       if (this.#replaced || !isDue) {
-        await this.changed.wait(signal, this.#replaced ? undefined : remainingMs);
+        await this.changed.perTask.wait(signal, this.#replaced ? undefined : remainingMs);
         continue;
       }
       sentAt = now();

@@ -53,7 +53,7 @@ export const clientOptions = settings<ClientOptions>("Client", {
 export interface ProducerOptions {
   /** A producer fences earlier producers of the same name. By default it has no name. */
   name?: string;
-  /** How long an idle partition waits for more messages before it sends a batch. Default: 2. */
+  /** How long an idle partition waits for more messages before it sends a batch. Default: 0. */
   lingerMs?: number;
   /** Default: 4,096. */
   maxBatchMessages?: number;
@@ -99,8 +99,8 @@ export interface MemberOptions extends PartitionCallbackOptions {
   /** Keeps the member's partitions if it restarts within the session timeout. Requires `member`. */
   static?: boolean;
   /**
-   * The limit on messages that are received and not yet acked or nacked, at most 5,000. Default: 1,000. Within it, the
-   * subscriber holds about two seconds of work for its handlers.
+   * The limit on messages that are received and not yet acked or nacked, at most and by default 5,000. Within it,
+   * the subscriber holds about two seconds of work for its handlers.
    */
   maxMessages?: number;
   /** The limit on their size. One message may exceed it. Default: 16 MiB. */

@@ -5,7 +5,7 @@ import { integer } from "./check.js";
 import { monotonicNow } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { canceled, invalid, notSent, TapedeckError, withOutcome } from "./errors.js";
-import { partitionFor } from "./hash.js";
+import { partitionOfBytes } from "./hash.js";
 import { Identities, type Identity } from "./identity.js";
 import { checkSize, encodeMessage, idsUnsupported, placementKey, type OutgoingMessage } from "./message.js";
 import { signalOf, unlessEvent, type ProducerOptions } from "./options.js";
@@ -104,7 +104,7 @@ export class Producer {
     this.#keylessPartition = Math.floor(Math.random() * topic.partitions.length);
     this.#identities = new Identities(connection, options.name, options.signal);
     this.#options = {
-      lingerMs: 2,
+      lingerMs: 0,
       maxBatchMessages: 4096,
       maxBatchBytes: 512 << 10,
       maxPendingMessages: 100_000,
@@ -202,7 +202,8 @@ export class Producer {
     const count = this.#topic.partitions.length;
     const number = integer(
       "partition",
-      requested ?? (key.length > 0 ? partitionFor(key, count, this.#topic.keyHash) : this.#keylessPartition % count),
+      requested ??
+        (key.length > 0 ? partitionOfBytes(key, count, this.#topic.keyHash) : this.#keylessPartition % count),
       0,
       count - 1,
     );

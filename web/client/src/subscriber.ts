@@ -242,7 +242,8 @@ export class Subscriber implements AsyncIterable<Delivery> {
   }
 
   #takeTurn(): Promise<void> {
-    const { ownership, leases } = this.#member;
+    const { ownership, leases, changed } = this.#member;
+    changed.perTask.notify(); // so that the loops' requests can use this turn
     // A heartbeat is due when two thirds of the time are left.
     return this.#turns.take(() => leases.hasQueued && ownership.validUntil - now() < (ownership.validForMs * 2) / 3);
   }

@@ -1,3 +1,4 @@
+import { nextTask } from "./async.js";
 import { monotonicNow } from "./clock.js";
 
 /** How long handlers may run in a row before the event loop gets a turn. */
@@ -27,15 +28,4 @@ export class Turns {
     while (isHeartbeatLate() && monotonicNow() < end);
     this.#lastTurn = monotonicNow();
   }
-}
-
-/** Uses no timer, because browsers delay those by up to a minute in a hidden tab. */
-function nextTask(): Promise<void> {
-  const { setImmediate } = globalThis as { setImmediate?: (callback: () => void) => unknown };
-  return new Promise((resolve) => {
-    if (setImmediate) return void setImmediate(resolve);
-    const { port1, port2 } = new MessageChannel();
-    port1.onmessage = () => resolve(port1.close());
-    port2.postMessage(undefined);
-  });
 }

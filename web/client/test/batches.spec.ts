@@ -247,7 +247,7 @@ test("large messages lower the buffer of the other partitions only when they fil
   await publishLarge();
   await producer.publish({ partition: 1, payload: "" });
   await until(() => small === 1 && buffers.length > 1);
-  expect(new Set(buffers)).toEqual(new Set([1000]));
+  expect(new Set(buffers)).toEqual(new Set([5000]));
 
   await Promise.all(range(20).map(publishLarge));
   await until(() => buffers.at(-1)! < 20);

@@ -33,6 +33,8 @@ function subscribe(broker: FakeBroker, options: SubscriberOptions = {}): Subscri
 
 const work = (ms: number): Promise<void> => sleep(ms, stop.signal);
 const hourMs = 3_600_000;
+/** With a smaller backlog, a pull is still open when messages are given back, and gets them once more. */
+const moreThanABuffer = 10_000;
 
 type Handler = (message: Delivery) => unknown;
 
@@ -81,7 +83,7 @@ for (const [form, consume] of Object.entries(forms)) {
 
   testInFakeTime(`${form}: a hung handler's waiting messages are given back without an attempt`, async () => {
     const broker = new FakeBroker();
-    broker.publish(1000);
+    broker.publish(moreThanABuffer);
     running = consume(subscribe(broker), slowsDownTo(hourMs));
     await time.advance(1900);
     expect(broker.count("leased")).toBeGreaterThan(100);
@@ -138,7 +140,7 @@ test("a failure adds capacity for a second", () => {
 
 testInFakeTime("a handler that has slowed down keeps no message waiting for long", async () => {
   const broker = new FakeBroker();
-  broker.publish(1000);
+  broker.publish(moreThanABuffer);
   running = subscribe(broker).run(slowsDownTo(1000));
   await time.advance(5000);
   expect(broker.givenBack.length).toBeGreaterThan(100);
@@ -147,7 +149,7 @@ testInFakeTime("a handler that has slowed down keeps no message waiting for long
 
 testInFakeTime("a synchronous handler that has slowed down gives messages back too", async () => {
   const broker = new FakeBroker();
-  broker.publish(1000);
+  broker.publish(moreThanABuffer);
   let leasedAtLastCall = 0;
   running = subscribe(broker).run(({ offset }) => {
     if (offset < 20n) return work(1);
@@ -244,7 +246,7 @@ testInFakeTime("several handlers ask the broker to limit each key to twice a han
   jobMs = 1;
   broker.publish(5000);
   await time.advance(3000);
-  expect(broker.keyLimit).toBe(250);
+  expect(broker.keyLimit).toBe(1250);
 });
 
 testInFakeTime("after an outage, each success doubles the batches", async () => {

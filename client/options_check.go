@@ -78,11 +78,9 @@ func (c *subscriberConfig) complete() *model.Error {
 	); err != nil {
 		return err
 	}
-	if s.MaxBuffered > 0 {
-		s.MaxBuffered = min(s.MaxBuffered, maxBuffer)
-		s.MaxMessages = uint32(min(max(s.MaxBuffered/2, 1), 10_000))
-	}
-	c.concurrency = min(c.concurrency, cmp.Or(s.MaxBuffered, session.DefaultBuffer), maxConcurrency)
+	s.MaxBuffered = min(cmp.Or(s.MaxBuffered, session.DefaultBuffer), maxBuffer)
+	s.MaxMessages = uint32(min(max(s.MaxBuffered/2, 1), 10_000))
+	c.concurrency = min(c.concurrency, s.MaxBuffered, maxConcurrency)
 	c.maxExtension = min(c.maxExtension, forever)
 	c.batchWait = min(c.batchWait, forever)
 	s.Wait = min(s.Wait, forever)

@@ -48,9 +48,7 @@ func WithoutIdempotence() ProducerOption {
 	return func(c *producerConfig) { c.session.NoProducer = true }
 }
 
-// WithLinger sets how long a batch waits for more messages; negative: not at all. By
-// default it waits 2 ms while messages come faster than they are answered, that is while a
-// request is under way or the last one took several; otherwise it leaves at once.
+// WithLinger sets how long a batch waits for more messages. By default it does not wait.
 // Under load, a partial batch also waits for responses to its partition's earlier requests.
 // It waits for at most half of the delivery timeout.
 func WithLinger(d time.Duration) ProducerOption {

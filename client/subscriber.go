@@ -42,7 +42,7 @@ func WithMember(name string, static bool) SubscriberOption {
 	}
 }
 
-// WithBuffer bounds the messages received and not yet processed, 2,000. Of a shared
+// WithBuffer bounds the messages received and not yet processed, 10,000. Of a shared
 // subscription it is 5,000 at most. Within that bound, the subscriber holds about two seconds
 // of work for its handlers.
 func WithBuffer(messages int) SubscriberOption {

@@ -8,8 +8,8 @@ import (
 	"github.com/tapedeck/tapedeck/core/model"
 )
 
-// DefaultBuffer is the default of ConsumerConfig.MaxBuffered.
-const DefaultBuffer = 2000
+// DefaultBuffer is the default of ConsumerConfig.MaxBuffered. A subscription gives a member that many by default.
+const DefaultBuffer = model.DefaultInFlight
 
 // ConsumerConfig is fixed for a consumer's life. Zero fields take the default.
 type ConsumerConfig struct {
@@ -31,7 +31,7 @@ type ConsumerConfig struct {
 	MaxMessages uint32        // of one pull, 1,000
 	MaxBytes    uint32        // of one pull, 4 MiB; less on a slow link
 	Wait        time.Duration // of one pull when there is nothing, 5 s; negative: none
-	MaxBuffered int           // messages held and not yet processed, 2,000; in mode shared 5,000 at most
+	MaxBuffered int           // messages held and not yet processed, 10,000; in mode shared 5,000 at most
 	LowMark     int           // pulls again below it, half of MaxBuffered
 
 	// MaxBufferedBytes bounds the uncompressed size of the messages held, 64 MiB. MaxBytes is lowered

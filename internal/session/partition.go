@@ -116,7 +116,7 @@ func (q *partition) next(p *Producer) (*outgoing, model.Mono) {
 	switch {
 	case q.filling == nil || q.recovering || q.stretched() || q.id != p.id:
 		return nil, model.Never
-	case p.flush, p.cfg.eager && !p.dense && len(p.flights) == 0:
+	case p.flush:
 		return q.filling, 0
 	case q.inFlight >= maxUnfilled, q.inFlight > 0 && len(p.flights) >= busyRequests:
 		return nil, model.Never
@@ -209,7 +209,6 @@ func (p *Producer) send(now model.Mono, q *partition, b *outgoing) Send {
 		q.batches++
 		b.sequence = q.sequence
 		q.sequence += model.Sequence(len(b.messages))
-		p.dense = len(b.messages) > 1
 	}
 	p.scratch = slices.Grow(p.scratch, len(b.messages))
 	messages := p.scratch[:len(b.messages)]

@@ -26,10 +26,8 @@ type ProducerConfig struct {
 	// partition, and an attempt without an answer ends in an unknown outcome.
 	NoProducer bool
 
-	// Linger is how long a batch waits for more messages; negative: not at all. By
-	// default it waits 2 ms while messages come faster than they are answered, that is
-	// while a request is under way or the last one took several; otherwise it leaves at
-	// once.
+	// Linger is how long a batch waits for more messages. By default it fills only while it waits for
+	// the responses to earlier requests.
 	Linger             time.Duration
 	MaxBatchBytes      int // 256 KiB, of a whole batch before compression
 	MaxBatchMessages   int // 4,096
@@ -51,13 +49,9 @@ type ProducerConfig struct {
 	// Buffer, if set, returns memory for encoding a batch of the given size. The producer
 	// keeps no reference to the batch of a request, so the driver may recycle it.
 	Buffer func(size int) []byte
-
-	eager bool // Linger is the default: see Linger
 }
 
 func (c ProducerConfig) withDefaults() ProducerConfig {
-	c.eager = c.Linger == 0
-	def(&c.Linger, 2*time.Millisecond)
 	def(&c.MaxBatchBytes, 256<<10)
 	def(&c.MaxBatchMessages, 4096)
 	def(&c.MaxPendingBytes, 64<<20)
@@ -133,7 +127,6 @@ type Producer struct {
 	parts    map[model.Partition]*partition
 	order    []*partition // parts by number
 	flights  map[uint64]flight
-	dense    bool            // the last batch sent took several messages
 	turn     int             // in order: whose turn it is once there is room for a request
 	sticky   model.Partition // of keyless messages
 	messages int             // accepted and without an outcome

@@ -211,7 +211,7 @@ func (r *rig) publishThousand(t *testing.T) {
 func TestProducerPipelinesAndBatches(t *testing.T) {
 	r := newRig(1, ProducerConfig{MaxBatchMessages: 10, InFlight: 4}, 1)
 	r.publishThousand(t)
-	if r.most != 4 || r.b.largest != 10 || r.b.batches != 101 { // the first message goes alone
+	if r.most != 4 || r.b.largest != 10 || r.b.batches != 103 { // the first three messages go alone
 		t.Fatalf("%d in flight at most, %d batches, the largest of %d", r.most, r.b.batches, r.b.largest)
 	}
 }
@@ -281,19 +281,18 @@ func TestProducerLingers(t *testing.T) {
 	r.check(t)
 }
 
-// By default a message leaves at once when nothing is under way; what comes meanwhile
-// goes together, when the answer is there or 2 ms have passed.
-func TestAnIdleProducerDoesNotLinger(t *testing.T) {
+// By default no message waits for a timer. Those that find their partition busy go together after a response.
+func TestAProducerDoesNotLingerByDefault(t *testing.T) {
 	r := newRig(1, ProducerConfig{}, 1)
 	r.run(time.Second)
 	for i := range uint64(10) {
 		_ = r.add("k", i+1)
 	}
-	if next := r.p.Next(); r.inFlight[0] != 1 || next != r.now.Add(2*time.Millisecond) {
-		t.Fatalf("%d requests are under way, the next after %v", r.inFlight[0], next.Sub(r.now))
+	if r.inFlight[0] != maxUnfilled {
+		t.Fatalf("%d requests are under way, want %d", r.inFlight[0], maxUnfilled)
 	}
 	r.run(time.Second)
-	if r.check(t); r.b.batches != 2 {
+	if r.check(t); r.b.batches != maxUnfilled+1 {
 		t.Fatalf("%d batches", r.b.batches)
 	}
 }
@@ -421,7 +420,7 @@ func TestProducerSpreadsKeylessMessages(t *testing.T) {
 		t.Fatalf("%+v", o)
 	}
 	for p := range model.Partition(4) {
-		if n := len(r.b.log(p).messages); n < 50 || n > 51 {
+		if n := len(r.b.log(p).messages); n < 45 || n > 55 { // a batch has up to five
 			t.Fatalf("partition %d got %d of 200 messages", p, n)
 		}
 	}

@@ -42,7 +42,7 @@
 //   - At low rates, system calls and wake-ups dominate. Each message costs a journal sync on three nodes, and the
 //     packets of one commit. With the Go client, each delivery takes a quorum round that confirms the member, and acks
 //     are replicated every 100 ms. Small batches are written twice, to the journal and to a segment, in whole blocks.
-//   - Latency is the producer's linger and the fsync. Its p99 depends on stalls of the disk, on garbage collections,
+//   - Latency is the fsync. Its p99 depends on stalls of the disk, on garbage collections,
 //     and on the CPU time that a VM's host withholds.
 //   - Bulk publishing ends at the disk's bandwidth or the cores. With 100-byte messages, the client and the load
 //     generator take about 60% of all CPU time.

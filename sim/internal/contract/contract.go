@@ -66,6 +66,8 @@ var contracts = []scheduled{
 	{contract{"operators control rebalancing", rebalanceControl}, 12, 4},
 	{contract{"disk errors lose nothing", diskErrors}, 12, 4},
 	{contract{"invalid peer messages are rejected", invalidPeerMessages}, 12, 5},
+	{contract{"tails and lists return exactly what exists", exactReaders}, 12, 6},
+	{contract{"updates spare unread messages", guardedUpdates}, 12, 6},
 	{contract{"undecodable batches stay apart", undecodableBatches}, 12, 7},
 	{contract{"corruption is repaired or reported", corruption}, 12, 8},
 	{contract{"a deposed leader refuses no good batch", deposedLeader}, 12, 0},

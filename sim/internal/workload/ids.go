@@ -26,7 +26,13 @@ type usedID struct {
 type idLoad struct {
 	rand *random.Stream
 	used map[string][]usedID // by topic, oldest first
+
+	drawn int // messages that got an ID
 }
+
+// maxIDTurnovers times Limits.MaxIDs is the most messages that get an ID. A partition at that limit takes so many
+// per window, and the liveness phase lasts for about nine.
+const maxIDTurnovers = 6
 
 func (r *Runner) startIDs() {
 	o := &r.World.Opts
@@ -63,6 +69,10 @@ func (r *Runner) drawID(topic string, m *batch.Message) {
 	if r.World.Versions.Acknowledged < compat.V8 && l.rand.IntN(10) > 0 {
 		return
 	}
+	if limit := r.World.Opts.Limits.MaxIDs; limit > 0 && l.drawn >= maxIDTurnovers*limit {
+		return
+	}
+	l.drawn++
 	used := l.used[topic]
 	if len(used) == 0 || l.rand.IntN(2) == 0 {
 		id := fmt.Sprint("id-", len(used))
@@ -80,4 +90,10 @@ func (r *Runner) drawID(topic string, m *batch.Message) {
 // isRefusalOfID reports whether a message may have failed for having an ID before the upgrade.
 func (r *Runner) isRefusalOfID(hasID bool, err *model.Error) bool {
 	return hasID && r.World.OlderRelease() < compat.V8 && err.Code == model.FailedPrecondition && err.Reason == ""
+}
+
+// isLateRetryOfRepeats reports whether a batch with repeated IDs may have been retried after the five minutes for which
+// its offsets are kept. No run is that long, unless nodes have started with clocks that were ahead.
+func (r *Runner) isLateRetryOfRepeats(topic string, err *model.Error) bool {
+	return r.ids != nil && err.Reason == model.ReasonSequenceTooOld && r.World.MayHaveAgedEarly(topic)
 }

@@ -90,6 +90,7 @@ func (p *producer) outcomes() {
 				p.run.probe("retry deduplicated")
 			}
 		case p.run.isRefusalOfID(hasID, o.Err):
+		case p.run.isLateRetryOfRepeats(p.topic, o.Err):
 		case o.Err.Code != model.DeadlineExceeded && o.Err.Reason != model.ReasonUnknownOutcome:
 			p.failed = append(p.failed, fmt.Sprintf("message %d: %v", o.Token, o.Err))
 		default:

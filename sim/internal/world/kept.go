@@ -35,6 +35,16 @@ func (w *World) AtLeast(d time.Duration, replicas uint32) checker.Moment {
 	return checker.Moment(max(0, d-d/100-2*skew))
 }
 
+// MayHaveAgedEarly reports whether a topic of the options may have taken a step of the clocks for time that has passed.
+func (w *World) MayHaveAgedEarly(topic string) bool {
+	for _, t := range w.Opts.Topics {
+		if t.Name == topic {
+			return w.stepLookedLikeDowntime(t.Replicas)
+		}
+	}
+	return false
+}
+
 // LacksGoodClocks reports whether the run is beyond what the manual supports. Then nothing that waits for a time has a
 // deadline.
 func (w *World) LacksGoodClocks() bool { return w.Excused(unsupportedClocks, w.UnsupportedClocks) }

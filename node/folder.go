@@ -241,6 +241,7 @@ func readWhole(file disk.File, b []byte) error {
 func Open(cfg Config) (*Host, error) {
 	cfg.Core.ObjectStore = cfg.ObjectStore != nil
 	cfg.Core.CheckpointInPieces = true
+	cfg.FS = segment.GuardRootSync(cfg.FS)
 	h, err := open(cfg)
 	return h, advised(err)
 }

@@ -419,9 +419,10 @@ func TestProducerSpreadsKeylessMessages(t *testing.T) {
 	if o := r.outcomes[999]; o.Err != nil || o.Partition != 3 {
 		t.Fatalf("%+v", o)
 	}
-	for p := range model.Partition(4) {
-		if n := len(r.b.log(p).messages); n < 45 || n > 55 { // a batch has up to five
-			t.Fatalf("partition %d got %d of 200 messages", p, n)
+	// The first messages leave alone, and the others in batches of five.
+	for p, want := range []int{51, 51, 51, 48} {
+		if n := len(r.b.log(model.Partition(p)).messages); n != want {
+			t.Errorf("partition %d got %d of 201 messages, want %d", p, n, want)
 		}
 	}
 }

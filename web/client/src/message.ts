@@ -88,17 +88,9 @@ export class Message {
   }
 }
 
-const shortText = new Uint8Array(64);
-
-/** Is `encoder.encode`, which gives even a short key memory outside the JavaScript heap. That takes much longer. */
-function encodeText(text: string): Uint8Array {
-  const { read, written } = encoder.encodeInto(text, shortText);
-  return read === text.length ? shortText.slice(0, written) : encoder.encode(text);
-}
-
 /** Returns a copy, so that callers can reuse their buffers. */
 export function toBytes(field: string, value: unknown): Uint8Array {
-  if (typeof value === "string") return encodeText(value);
+  if (typeof value === "string") return encoder.encode(value);
   const isView = ArrayBuffer.isView(value);
   if (!isView && !kindOf(value).endsWith("ArrayBuffer")) throw mustBe(field, "a string or bytes", value);
   const buffer = (isView ? value.buffer : value) as ArrayBuffer;
